@@ -202,7 +202,7 @@ def _dispatch_command(arguments: Sequence[str] | None) -> int:
     if name not in _NAMES:
         from difflib import get_close_matches  # noqa: PLC0415  # Imported lazily for a fast start
 
-        from countersign.cli.program_name import get_program_name  # noqa: PLC0415  # Imported lazily for a fast start
+        from countersign.cli.console.program_name import get_program_name  # noqa: PLC0415  # Imported lazily for a fast start
 
         meant = "".join(f" Did you mean {each}?" for each in get_close_matches(name, _NAMES, 1))
         print(
@@ -259,7 +259,7 @@ def _run_command(name: str, arguments: Sequence[str]) -> int:
                 warn()
         status: int = load_function(_COMMANDS[name])(arguments)
     except CountersignError as error:
-        from countersign.cli.terminal import print_error  # noqa: PLC0415  # Imported lazily for a fast start
+        from countersign.cli.console.terminal import print_error  # noqa: PLC0415  # Imported lazily for a fast start
 
         print_error(error)
         return 1
@@ -278,7 +278,7 @@ def _run_command(name: str, arguments: Sequence[str]) -> int:
 
 
 def _format_usage() -> str:
-    from countersign.cli.program_name import get_program_name  # noqa: PLC0415  # Imported lazily for a fast start
+    from countersign.cli.console.program_name import get_program_name  # noqa: PLC0415  # Imported lazily for a fast start
 
     return _USAGE.format(program=get_program_name())
 

@@ -11,7 +11,7 @@ import pytest
 from countersign.api.types import Selector, SelectorRequirement
 from countersign.app import selftest
 from countersign.app.selftest import AGENT_ACCOUNT, NAME, SelfTest, build_matching_labels
-from countersign.cli.dry_run_deletion import AttemptOutcome, DeletionAttempt
+from countersign.cli.cluster.dry_run_deletion import AttemptOutcome, DeletionAttempt
 from countersign.kube.api import ApiError
 from countersign.kube.document import JsonObject
 from tests.support.world import ManualClock, MemoryApi

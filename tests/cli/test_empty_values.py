@@ -5,8 +5,8 @@ import shlex
 import pytest
 
 from countersign.__main__ import main
-from countersign.cli import child_process
-from countersign.cli.kubectl import Kubectl
+from countersign.cli.cluster.kubectl import Kubectl
+from countersign.cli.running import child_process
 
 
 class ClusterReachedError(Exception):

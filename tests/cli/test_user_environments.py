@@ -17,7 +17,7 @@ import yaml
 
 from countersign.api.names import ANNOTATION_REASON
 from countersign.api.v1alpha1 import render_change_request
-from countersign.cli.agent_setup import build_agent_manifests
+from countersign.cli.registering.agent_setup import build_agent_manifests
 from tests.support.objects import build_change_request, get_software_key
 from tests.support.signing_desk import PAYMENTS, build_reviewer_document
 
@@ -175,7 +175,7 @@ def test_wait_passes_non_ascii_arguments_to_the_command_unchanged(home, locale):
 
 @in_each_locale
 def test_non_ascii_name_from_the_cluster_can_be_passed_to_kubectl(home, locale):
-    script = "from countersign.cli.kubectl import Kubectl; print(ascii(Kubectl().run_text('echo', 'Jos\\xe9')))"
+    script = "from countersign.cli.cluster.kubectl import Kubectl; print(ascii(Kubectl().run_text('echo', 'Jos\\xe9')))"
     done = run_shell(home, f"{PYTHON} -c {shlex.quote(script)}", **locale)
     assert (done.stdout, done.stderr) == ("'Jos\\xe9'\n", "")
 

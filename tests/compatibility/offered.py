@@ -20,7 +20,7 @@ import yaml
 
 from countersign import __main__ as program
 from countersign.api import crds, names
-from countersign.cli.commands.doctor import Finding
+from countersign.cli.commands.doctor.command import Finding
 from countersign.config import settings
 from countersign.decision.response import Reason
 from tests.chart.reference import CHART, SCHEMA, format_compact_json, resolve_ref

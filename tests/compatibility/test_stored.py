@@ -19,7 +19,7 @@ from countersign.__main__ import main
 from countersign.api import v1alpha1
 from countersign.api.suspension import is_suspended, is_suspension_enforced
 from countersign.api.types import AgentWrites
-from countersign.cli.suspended_agents import parse_suspension
+from countersign.cli.commands.suspended_agents import parse_suspension
 from countersign.decision.votes import verify_approval_signature
 from countersign.presentation.request_view import parse_change_request_view
 from countersign.signatures import statement

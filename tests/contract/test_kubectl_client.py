@@ -21,7 +21,7 @@ from select import select
 
 import pytest
 
-from countersign.cli.kubectl import Kubectl, KubectlError, run_concurrently
+from countersign.cli.cluster.kubectl import Kubectl, KubectlError, run_concurrently
 from tests.controlplane import binaries, waiting
 from tests.controlplane.pki import Authority
 from tests.controlplane.progress import Progress
@@ -46,7 +46,7 @@ WRAPPERS = {
 }
 COMMAND = """
 import sys
-from countersign.cli.kubectl import Kubectl, run_concurrently
+from countersign.cli.cluster.kubectl import Kubectl, run_concurrently
 kubectl = Kubectl()
 try:
     with kubectl.share_login():
@@ -287,7 +287,7 @@ def test_retry_after_is_obeyed_more_often_than_other_errors_are_retried(
     connect, server, monkeypatch
 ):
     pauses = []
-    monkeypatch.setattr("countersign.cli.kubectl.time.sleep", pauses.append)
+    monkeypatch.setattr("countersign.cli.cluster.kubectl.time.sleep", pauses.append)
     kubectl = connect()
     for _ in range(3):
         server.fail_with(429, "TooManyRequests", "slow down", **{"Retry-After": "1"})
@@ -372,7 +372,7 @@ def test_proxy_is_replaced_when_all_its_connections_have_timed_out(server):
 def test_wrapper_that_buffers_its_output_gets_a_process_for_each_request(
     wrapper, tmp_path, monkeypatch
 ):
-    monkeypatch.setattr("countersign.cli.kubectl_proxy._START_SECONDS", 1)
+    monkeypatch.setattr("countersign.cli.cluster.kubectl_proxy._START_SECONDS", 1)
     wrap_kubectl(WRAPPERS[wrapper], tmp_path, monkeypatch)
     kubectl = Kubectl()
     with kubectl.share_login():

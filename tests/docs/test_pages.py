@@ -15,7 +15,7 @@ import yaml
 
 from countersign.api import v1alpha1 as wire
 from countersign.api.types import Losses, Meta, Target
-from countersign.cli.agent_setup import build_agent_manifests
+from countersign.cli.registering.agent_setup import build_agent_manifests
 from countersign.config.settings import load_settings
 from countersign.decision import denial
 from countersign.decision.identify import Agent

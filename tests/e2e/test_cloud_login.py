@@ -8,8 +8,8 @@ from concurrent.futures import ThreadPoolExecutor
 import pytest
 
 from countersign.api.cloud import CloudAccount
-from countersign.cli.kubectl import Kubectl
-from countersign.cli.terminal import Terminal
+from countersign.cli.cluster.kubectl import Kubectl
+from countersign.cli.console.terminal import Terminal
 from countersign.features.cloud.command import CloudTokenRefresher
 from tests.controlplane import waiting
 from tests.controlplane.api import path

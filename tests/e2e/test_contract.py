@@ -7,7 +7,7 @@ import asyncio
 import httpx
 import pytest
 
-from countersign.cli.kubectl import Kubectl
+from countersign.cli.cluster.kubectl import Kubectl
 from countersign.kube.client import KubernetesApi
 from tests.controlplane import kubeconfig
 from tests.controlplane.api import path

@@ -8,9 +8,9 @@ import pytest
 
 from countersign.api.names import GROUP
 from countersign.api.outcomes import SHARED_AGENT_NOTE
-from countersign.cli import apply
-from countersign.cli.kubectl import Kubectl
-from countersign.cli.terminal import Terminal
+from countersign.cli.cluster.kubectl import Kubectl
+from countersign.cli.console.terminal import Terminal
+from countersign.cli.registering import apply
 from countersign.kube.errors import CountersignError
 from tests.controlplane import waiting
 from tests.controlplane.api import path

@@ -4,7 +4,7 @@ from contextlib import ExitStack
 
 import pytest
 
-from countersign.cli.kubectl import Kubectl, KubectlError
+from countersign.cli.cluster.kubectl import Kubectl, KubectlError
 from tests.controlplane.api import path
 from tests.controlplane.objects import deployment, manifest
 from tests.e2e._denying import deny_images

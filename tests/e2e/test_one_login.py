@@ -6,7 +6,7 @@ from base64 import b64decode
 import pytest
 import yaml
 
-from countersign.cli.kubectl import Kubectl, KubectlError, list_countersign_objects
+from countersign.cli.cluster.kubectl import Kubectl, KubectlError, list_countersign_objects
 from tests.support.person import ShellUser
 
 _VERSION = "client.authentication.k8s.io/v1"

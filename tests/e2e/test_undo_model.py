@@ -13,8 +13,8 @@ from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
 from itertools import count
 
-from countersign.cli.kubectl import Kubectl
-from countersign.cli.terminal import Terminal
+from countersign.cli.cluster.kubectl import Kubectl
+from countersign.cli.console.terminal import Terminal
 from countersign.features.undo.cli.context import UndoOptions
 from countersign.features.undo.cli.read.history import build_scope
 from countersign.features.undo.cli.read.history_filter import HistoryFilter

@@ -13,7 +13,7 @@ import time
 import pytest
 
 from countersign.api.crds import build_crds
-from countersign.cli.agent_setup import build_agent_manifests
+from countersign.cli.registering.agent_setup import build_agent_manifests
 from tests.controlplane import chart, waiting
 from tests.controlplane.api import OURS, path
 from tests.controlplane.chart import CHART, NAMESPACE, RELEASE

@@ -9,7 +9,7 @@ from countersign.api.names import AccessAction
 from countersign.api.suspension import ANNOTATION_RESUMED
 from countersign.api.v1alpha1 import parse_change_request
 from countersign.cli.commands.show import print_request
-from countersign.cli.terminal import Terminal
+from countersign.cli.console.terminal import Terminal
 from countersign.decision.classify import ProtectedChange
 from countersign.decision.request import Operation
 from countersign.features.notifications.messages import build_request_notification

@@ -15,8 +15,8 @@ from countersign.cli.commands import list as listing
 from countersign.cli.commands import report, withdraw
 from countersign.cli.commands.show import print_request
 from countersign.cli.commands.wait import wait_for_approval_and_run
-from countersign.cli.request_names import CHANGE_REQUESTS
-from countersign.cli.terminal import Terminal
+from countersign.cli.console.terminal import Terminal
+from countersign.cli.reviewing.request_names import CHANGE_REQUESTS
 from countersign.decision_log.reader import format_record
 from countersign.decision_log.stored.shares import ReservedRecords
 from countersign.features.notifications.messages import build_request_notification

@@ -13,8 +13,8 @@ from typing import Any
 
 import pytest
 
-from countersign.cli.kubectl import KubectlError
-from countersign.cli.terminal import Terminal
+from countersign.cli.cluster.kubectl import KubectlError
+from countersign.cli.console.terminal import Terminal
 from countersign.kube.document import Json, JsonObject, get_mapping, get_string
 
 CONTEXT = ("config", "view", "--minify", "--flatten", "--raw")

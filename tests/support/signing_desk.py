@@ -9,7 +9,7 @@ from cryptography.hazmat.primitives.serialization import Encoding, NoEncryption,
 
 from countersign.api.types import ChangeRequest, Meta, ProtectedEnvironment, Target
 from countersign.api.v1alpha1 import parse_approval, parse_reviewer, render_change_request
-from countersign.cli.kubectl import KubectlError
+from countersign.cli.cluster.kubectl import KubectlError
 from countersign.decision.new_approval import validate_new_approval
 from countersign.decision.quorum import evaluate_change_request
 from countersign.decision.request import UserInfo

@@ -6,7 +6,7 @@ real one. Each supplies the fixtures `kubectl`, `stranger` (who may not read Ser
 
 import pytest
 
-from countersign.cli.kubectl import KubectlError
+from countersign.cli.cluster.kubectl import KubectlError
 from countersign.features.undo.cli.read.live import list_all_pages
 from countersign.kube.document import get_mapping, get_name, is_terminating
 

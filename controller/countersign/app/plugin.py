@@ -6,7 +6,7 @@ from countersign.app.features import list_feature_hook_functions, list_feature_s
 
 
 def doctor_command(arguments: Sequence[str]) -> int:
-    from countersign.cli.commands import doctor  # noqa: PLC0415  # Imported lazily, so that each command loads only its own code
+    from countersign.cli.commands.doctor import command as doctor  # noqa: PLC0415  # Imported lazily, so that each command loads only its own code
 
     return doctor.doctor_command(
         arguments,

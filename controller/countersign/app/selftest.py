@@ -22,7 +22,7 @@ from typing import Final, TypeAlias
 from countersign.api.names import API_ROOT, API_VERSION, DEFAULT_ENVIRONMENT
 from countersign.api.types import ProtectedEnvironment, Selector
 from countersign.api.v1alpha1 import parse_environment
-from countersign.cli.dry_run_deletion import (
+from countersign.cli.cluster.dry_run_deletion import (
     CREATE_DEFAULT,
     NO_DEFAULT,
     AttemptOutcome,

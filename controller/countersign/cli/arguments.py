@@ -15,10 +15,10 @@ from datetime import datetime, timedelta
 from functools import cache
 from typing import Final, NoReturn
 
-from countersign.cli.kubectl import Kubectl, KubectlError
-from countersign.cli.program_name import get_program_name
-from countersign.cli.terminal import Terminal, style_yellow
-from countersign.cli.transient_errors import RETRY_PAUSES
+from countersign.cli.cluster.kubectl import Kubectl, KubectlError
+from countersign.cli.cluster.transient_errors import RETRY_PAUSES
+from countersign.cli.console.program_name import get_program_name
+from countersign.cli.console.terminal import Terminal, style_yellow
 from countersign.kube.clock import SystemClock
 from countersign.kube.document import get_string
 from countersign.kube.durations import parse_duration

@@ -59,7 +59,8 @@ def _build_agent_warning(who: Actor, answer: AdmissionAnswer, *, dry_run: bool) 
     if answer.reason is Reason.PENDING:
         return ()
     note = ""
-    if answer.reason is Reason.AUDIT and dry_run:  # cli/dry_run_deletion.py looks for this note
+    if answer.reason is Reason.AUDIT and dry_run:
+        # cli/cluster/dry_run_deletion.py looks for this note.
         note = f" ({AUDITED}: an environment is in Audit mode)"
     elif answer.allowed:  # `--warnings-as-errors` would make the request fail
         return ()

@@ -4,14 +4,14 @@ import io
 from datetime import UTC, datetime
 
 from countersign.api.names import API_VERSION, GROUP
-from countersign.cli.access import fetch_rbac
-from countersign.cli.agent_setup import build_agent_manifests
+from countersign.cli.cluster.access import fetch_rbac
+from countersign.cli.cluster.kubectl import list_objects
 from countersign.cli.commands.add import build_reviewer_manifests
-from countersign.cli.commands.doctor_people import check_people
-from countersign.cli.commands.doctor_setup import ClusterObjects
-from countersign.cli.kubectl import list_objects
-from countersign.cli.public_keys import KeyExpiry
-from countersign.cli.terminal import Terminal
+from countersign.cli.commands.doctor.people import check_people
+from countersign.cli.commands.doctor.setup import ClusterObjects
+from countersign.cli.console.terminal import Terminal
+from countersign.cli.registering.agent_setup import build_agent_manifests
+from countersign.cli.registering.public_keys import KeyExpiry
 from tests.support.fake_kubectl import FakeKubectl
 from tests.support.objects import get_software_key
 

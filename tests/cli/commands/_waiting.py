@@ -7,7 +7,7 @@ from countersign.cli.commands import wait as module
 from countersign.cli.commands.wait import (
     wait_for_approval_and_run,
 )
-from countersign.cli.terminal import Terminal
+from countersign.cli.console.terminal import Terminal
 from tests.support.objects import NOW, build_approval, build_change_request
 from tests.support.signing_desk import PAYMENTS, FakeReviewKubectl
 from tests.support.world import InMemoryCluster, ManualClock

@@ -1,6 +1,6 @@
 """Tests for the objects that `kubectl countersign add` generates.
 
-tests/cli/test_apply.py covers how they are applied.
+tests/cli/registering/test_apply.py covers how they are applied.
 """
 
 import io
@@ -10,7 +10,6 @@ import yaml
 
 from countersign.__main__ import main
 from countersign.api.v1alpha1 import parse_reviewer
-from countersign.cli.apply import merge_key_lists
 from countersign.cli.commands import add
 from countersign.cli.commands.add import (
     build_reviewer_manifests,
@@ -18,8 +17,9 @@ from countersign.cli.commands.add import (
     renew_passkeys,
     replace_reviewer_keys,
 )
-from countersign.cli.public_keys import KeyExpiry
-from countersign.cli.terminal import Terminal
+from countersign.cli.console.terminal import Terminal
+from countersign.cli.registering.apply import merge_key_lists
+from countersign.cli.registering.public_keys import KeyExpiry
 from countersign.kube.errors import CountersignError
 from countersign.signatures.ssh_key import parse_public_key
 from tests.cli.commands._adding import BOB, OLD, print_manifests

@@ -7,12 +7,12 @@ import pytest
 from countersign.__main__ import main
 from countersign.api.types import Subject, SubjectKind
 from countersign.api.v1alpha1 import parse_agent_identity
-from countersign.cli import apply
-from countersign.cli.agent_setup import build_agent_manifests
+from countersign.cli.cluster.kubectl import KubectlError
 from countersign.cli.commands import add_agent
 from countersign.cli.commands.add_agent import resolve_sponsor_usernames
-from countersign.cli.kubectl import KubectlError
-from countersign.cli.resource_names import derive_agent_name
+from countersign.cli.registering import apply
+from countersign.cli.registering.agent_setup import build_agent_manifests
+from countersign.cli.registering.resource_names import derive_agent_name
 from tests.cli.commands._adding import BOB, print_manifests
 from tests.support.fake_kubectl import FakeKubectl
 

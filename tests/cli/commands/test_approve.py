@@ -14,8 +14,8 @@ from countersign.api.outcomes import ReviewerVerdict
 from countersign.api.status_types import Cause
 from countersign.api.types import Losses, Meta, Requester, Target
 from countersign.cli.commands.approve import sign_change_requests
-from countersign.cli.request_names import NoKeyError
-from countersign.cli.terminal import NoTerminalError, Terminal
+from countersign.cli.console.terminal import NoTerminalError, Terminal
+from countersign.cli.reviewing.request_names import NoKeyError
 from countersign.kube.errors import CountersignError
 from tests.controlplane.paths import ROOT
 from tests.support.conversation import CTRL_C, run_in_terminal

@@ -9,9 +9,9 @@ import pytest
 from countersign.api.names import ANNOTATION_REASON
 from countersign.api.outcomes import ReviewerVerdict
 from countersign.api.types import Change, Losses, Requester, Target
+from countersign.cli.cluster.kubectl import KubectlError
 from countersign.cli.commands import signing
 from countersign.cli.commands.approve import sign_change_requests
-from countersign.cli.kubectl import KubectlError
 from tests.support.objects import NOW
 from tests.support.signing_desk import (
     FakeReviewKubectl,

@@ -6,8 +6,8 @@ from datetime import UTC, datetime, timedelta
 import pytest
 
 from countersign.__main__ import main
+from countersign.cli.cluster.kubectl import KubectlError
 from countersign.cli.commands.break_glass import announce
-from countersign.cli.kubectl import KubectlError
 from countersign.kube.errors import CountersignError
 from tests.support.fake_kubectl import FakeKubectl
 

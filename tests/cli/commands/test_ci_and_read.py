@@ -6,7 +6,7 @@ import pytest
 import yaml
 
 from countersign.__main__ import main
-from countersign.cli.kubectl import KubectlError
+from countersign.cli.cluster.kubectl import KubectlError
 from tests.cli.commands._team import (
     build_binding,
     build_environment,
@@ -27,7 +27,7 @@ def cluster(monkeypatch):
     team = build_team()
     labels = {"kubernetes.io/metadata.name": "vault"}
     team.put({"kind": "Namespace", "metadata": {"name": "vault", "labels": labels}})
-    for module in ("commands.add_agent", "commands.protect", "apply"):
+    for module in ("commands.add_agent", "commands.protect", "registering.apply"):
         monkeypatch.setattr(f"countersign.cli.{module}.build_kubectl", lambda _: team)
     return team
 

@@ -5,14 +5,14 @@ by touching a key.
 import pytest
 
 from countersign.api.types import Requester
+from countersign.cli.cluster.kubectl import KubectlError
 from countersign.cli.commands import confirm as commands
 from countersign.cli.commands.confirm import (
     confirm_requests,
     delete_command,
     delete_with_confirmation,
 )
-from countersign.cli.kubectl import KubectlError
-from countersign.cli.request_names import NoKeyError
+from countersign.cli.reviewing.request_names import NoKeyError
 from tests.support.authenticator import SoftwareAuthenticator
 from tests.support.objects import build_change_request
 from tests.support.signing_desk import PAYMENTS, FakeReviewKubectl, build_reviewer_document

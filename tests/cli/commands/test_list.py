@@ -9,9 +9,9 @@ import pytest
 
 from countersign.api.names import ANNOTATION_REASON
 from countersign.api.types import Losses, Meta, Requester, Target
+from countersign.cli.cluster.kubectl import KubectlError
 from countersign.cli.commands import list as pending
 from countersign.cli.commands.list import list_command
-from countersign.cli.kubectl import KubectlError
 from countersign.presentation.batches import can_be_approved_in_batch
 from countersign.presentation.request_view import parse_change_request_view
 from tests.support.objects import NOW, build_change_request

@@ -9,6 +9,7 @@ import yaml
 
 from countersign.__main__ import main
 from countersign.api.v1alpha1 import parse_environment
+from countersign.cli.cluster.kubectl import KubectlError
 from countersign.cli.commands.protect import (
     build_environment_manifest,
     check_enough_reviewers,
@@ -16,7 +17,6 @@ from countersign.cli.commands.protect import (
     get_existing_environment,
     parse_label_selector,
 )
-from countersign.cli.kubectl import KubectlError
 from countersign.kube.errors import CountersignError
 from tests.support.fake_kubectl import FakeKubectl
 
@@ -272,7 +272,7 @@ def test_protect_tells_the_user_when_it_uses_the_default_number_of_approvals(
     monkeypatch, capsys, flags, is_named
 ):
     cluster = FakeKubectl(PAYMENTS, *map(build_reviewer, ("alice", "bob", "carol")))
-    for module in ("commands.protect", "apply"):
+    for module in ("commands.protect", "registering.apply"):
         monkeypatch.setattr(f"countersign.cli.{module}.build_kubectl", lambda _: cluster)
     assert main(["protect", "payments", "--yes", *flags]) == 0
     assert ("will require 2 approvals, the default" in capsys.readouterr().out) is is_named
@@ -286,7 +286,7 @@ def test_retain_volumes_is_written_only_when_asked_for_and_then_stays():
 
 def test_protect_fails_each_time_while_a_namespace_lacks_its_label(monkeypatch, capsys):
     cluster = FakeKubectl(PAYMENTS, *map(build_reviewer, ("alice", "bob", "carol")))
-    for module in ("commands.protect", "apply"):
+    for module in ("commands.protect", "registering.apply"):
         monkeypatch.setattr(f"countersign.cli.{module}.build_kubectl", lambda _: cluster)
     condition = {"type": "NamespacesLabelled", "status": "False", "message": "Allow the label."}
     status = {"conditions": [condition]}

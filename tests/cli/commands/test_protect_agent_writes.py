@@ -6,8 +6,8 @@ import yaml
 from countersign.__main__ import main
 from countersign.api.names import GROUP, RBAC
 from countersign.api.v1alpha1 import parse_environment
+from countersign.cli.cluster.kubectl import KubectlError
 from countersign.cli.commands.protect import build_environment_manifest
-from countersign.cli.kubectl import KubectlError
 from countersign.decision.write_access_selectors import list_label_selectors
 from tests.cli.commands._team import (
     build_binding,
@@ -28,7 +28,7 @@ def cluster():
 
 @pytest.fixture
 def protect(cluster, monkeypatch, capsys):
-    for module in ("commands.protect", "apply"):
+    for module in ("commands.protect", "registering.apply"):
         monkeypatch.setattr(f"countersign.cli.{module}.build_kubectl", lambda _: cluster)
 
     def run(*arguments, status=0):

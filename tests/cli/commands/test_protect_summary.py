@@ -3,7 +3,7 @@
 import pytest
 
 from countersign.__main__ import main
-from countersign.cli.kubectl import KubectlError
+from countersign.cli.cluster.kubectl import KubectlError
 from tests.cli.commands._team import build_environment, build_team
 
 ALWAYS = {"recordDeletions": "Always", "retainVolumes": "Always"}
@@ -17,7 +17,7 @@ def protect(monkeypatch, capsys):
         for name in ("shop", "vault"):
             labels = {"kubernetes.io/metadata.name": name, "tier": "gold"}
             cluster.put({"kind": "Namespace", "metadata": {"name": name, "labels": labels}})
-        for module in ("commands.protect", "apply"):
+        for module in ("commands.protect", "registering.apply"):
             monkeypatch.setattr(f"countersign.cli.{module}.build_kubectl", lambda _: cluster)
         assert main(["protect", *arguments.split(), "--required=1", "--yes"]) == 0
         return capsys.readouterr().out

@@ -4,15 +4,15 @@ from copy import deepcopy
 import pytest
 
 from countersign.__main__ import main
-from countersign.cli.agent_setup import (
+from countersign.cli.cluster.kubectl import KubectlError
+from countersign.cli.commands import remove
+from countersign.cli.registering.agent_setup import (
     build_agent_manifests,
     build_existing_account_manifests,
     build_group_agent_manifests,
     build_sponsor_bindings,
     build_user_agent_manifests,
 )
-from countersign.cli.commands import remove
-from countersign.cli.kubectl import KubectlError
 from tests.cli.commands._team import build_binding, build_role, build_team, get_spec
 
 KIRO = {"kind": "ServiceAccount", "namespace": "agents", "name": "kiro"}

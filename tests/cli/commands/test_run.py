@@ -11,10 +11,13 @@ from unittest.mock import Mock
 
 import pytest
 
-from countersign.cli.agent_kubeconfig import build_token_kubeconfig
-from countersign.cli.agent_setup import build_agent_manifests, build_group_agent_manifests
+from countersign.cli.cluster.kubectl import KubectlError
 from countersign.cli.commands.run import run_agent
-from countersign.cli.kubectl import KubectlError
+from countersign.cli.registering.agent_setup import (
+    build_agent_manifests,
+    build_group_agent_manifests,
+)
+from countersign.cli.running.agent_kubeconfig import build_token_kubeconfig
 from countersign.kube.errors import CountersignError
 from tests.support.fake_kubectl import CONTEXT, FakeKubectl
 
@@ -296,7 +299,7 @@ def test_token_renewal_continues_after_the_terminal_is_closed(monkeypatch):
         assert renew() > 0
         return 0
 
-    monkeypatch.setattr("countersign.cli.child_process.run_child_process", run)
+    monkeypatch.setattr("countersign.cli.running.child_process.run_child_process", run)
     assert run_agent([fake], "kiro", ["true"], terminal=terminal) == 0
     assert terminal.print_line.called
 

@@ -10,12 +10,15 @@ from functools import partial
 
 import pytest
 
-from countersign.cli.commands.doctor_setup import FindingState
+from countersign.cli.cluster.kubectl import KubectlError
+from countersign.cli.commands.doctor.setup import FindingState
 from countersign.cli.commands.resume import resume_agents, resume_command
 from countersign.cli.commands.suspend import suspend_agents, suspend_command
-from countersign.cli.kubectl import KubectlError
-from countersign.cli.suspended_agents import build_unsuspended_agent_warnings, check_suspensions
-from countersign.cli.terminal import Terminal
+from countersign.cli.commands.suspended_agents import (
+    build_unsuspended_agent_warnings,
+    check_suspensions,
+)
+from countersign.cli.console.terminal import Terminal
 from countersign.kube.errors import CountersignError
 from tests.support.world import InMemoryCluster, ManualClock
 

@@ -7,8 +7,8 @@ import pytest
 import yaml
 
 from countersign.__main__ import main
+from countersign.cli.cluster.kubectl import KubectlError
 from countersign.cli.commands import version as command
-from countersign.cli.kubectl import KubectlError
 from tests.support.fake_kubectl import FakeKubectl, install_kubectl_script
 
 CLIENT = version("kubectl-countersign")

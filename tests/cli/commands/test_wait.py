@@ -5,14 +5,14 @@ command once.
 import pytest
 
 from countersign.api.outcomes import ReviewerVerdict
+from countersign.cli.cluster.kubectl import KubectlError
 from countersign.cli.commands.wait import (
     EXIT_EXPIRED,
     EXIT_REJECTED,
     wait_command,
     wait_for_approval_and_run,
 )
-from countersign.cli.kubectl import KubectlError
-from countersign.cli.terminal import Terminal
+from countersign.cli.console.terminal import Terminal
 from countersign.kube.errors import CountersignError
 from tests.cli.commands._waiting import WaitingAgent
 from tests.support.objects import HOUR, NOW, build_change_request

@@ -4,8 +4,8 @@ import pytest
 
 from countersign.__main__ import main
 from countersign.api.names import ANNOTATION_WITHDRAWN
+from countersign.cli.cluster.kubectl import KubectlError
 from countersign.cli.commands import withdraw
-from countersign.cli.kubectl import KubectlError
 from tests.support.fake_kubectl import FakeKubectl
 
 AGENT, SPONSOR = "system:serviceaccount:agents:kiro", "alice@example.com"

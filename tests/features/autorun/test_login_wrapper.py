@@ -6,7 +6,7 @@ import subprocess
 
 import pytest
 
-from countersign.cli.agent_kubeconfig import AgentContext
+from countersign.cli.running.agent_kubeconfig import AgentContext
 from countersign.features.autorun import login_wrapper
 from countersign.features.autorun.paths import SCRIPT, get_autorun_dir
 from countersign.features.autorun.plan import AutorunRecord, FileChangePlan

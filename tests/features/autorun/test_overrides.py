@@ -4,7 +4,7 @@ import json
 
 import pytest
 
-from countersign.cli.kubectl import KubectlError
+from countersign.cli.cluster.kubectl import KubectlError
 from countersign.features.autorun import tool_identities
 from countersign.features.autorun.dependencies import check_files_are_not_temporary
 from countersign.features.autorun.paths import KUBECONFIG, get_autorun_dir

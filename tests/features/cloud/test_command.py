@@ -15,8 +15,8 @@ import pytest
 import yaml
 
 from countersign.__main__ import main
-from countersign.cli.kubectl import KubectlError
-from countersign.cli.terminal import Terminal
+from countersign.cli.cluster.kubectl import KubectlError
+from countersign.cli.console.terminal import Terminal
 from countersign.features.cloud.aws import resolve_sts_endpoint
 from countersign.features.cloud.checks import find_cloud_account_protection_gaps
 from countersign.features.cloud.command import CloudTokenRefresher, run_with_cloud_credentials

@@ -14,9 +14,9 @@ Start with `list.py`, and then follow an approval from `approve.py` into `signin
   with `remove.py`. `protect.py` writes a ProtectedEnvironment, and `protect_summary.py` then says
   which settings apply.
 - In an incident, `suspend.py` stops an agent, with help from `suspend_access.py`, and `resume.py`
-  lets it write again. `break_glass.py` announces an hour in which people need no approval.
-- `doctor.py` reads the cluster and runs the checks, most of which are in the other `doctor_*.py`
-  files. Each check gives Findings (`doctor_setup.py`), which `doctor_output.py` prints.
+  lets it write again. Both look the agents up with `suspended_agents.py`. `break_glass.py`
+  announces an hour in which people need no approval.
+- `doctor/` checks whether protection is in force.
 - `log.py` shows and verifies a decision log, which `log_stored.py` can fetch from the cluster.
   `log_votes.py` says which of its votes are signed. `report.py` counts the changes in such a log,
   or in the cluster's change requests.

@@ -7,29 +7,29 @@ from typing import TYPE_CHECKING, Final
 from countersign.api.names import API_VERSION, RBAC
 from countersign.api.usernames import casefold_username
 from countersign.api.views import read_reviewer
-from countersign.cli.apply import (
-    add_apply_flags,
-    apply_or_print_manifests,
-    is_dry_run,
-    merge_key_lists,
-)
 from countersign.cli.arguments import (
     build_command_parser,
     build_kubectl,
     parse_duration_argument,
     parse_text_argument,
 )
-from countersign.cli.kubectl import KubectlClient, list_objects
-from countersign.cli.program_name import get_program_name
-from countersign.cli.request_names import REVIEWERS
-from countersign.cli.resource_names import derive_reviewer_name
-from countersign.cli.terminal import Terminal, style_dim, style_yellow
+from countersign.cli.cluster.kubectl import KubectlClient, list_objects
+from countersign.cli.console.program_name import get_program_name
+from countersign.cli.console.terminal import Terminal, style_dim, style_yellow
+from countersign.cli.registering.apply import (
+    add_apply_flags,
+    apply_or_print_manifests,
+    is_dry_run,
+    merge_key_lists,
+)
+from countersign.cli.registering.resource_names import derive_reviewer_name
+from countersign.cli.reviewing.request_names import REVIEWERS
 from countersign.kube.clock import SystemClock
 from countersign.kube.document import Json, JsonObject, get_mapping, get_name, get_string
 from countersign.kube.errors import CountersignError
 
 if TYPE_CHECKING:
-    from countersign.cli.public_keys import FoundKey, KeyExpiry
+    from countersign.cli.registering.public_keys import FoundKey, KeyExpiry
 
 _REVIEWER_ROLE: Final = "countersign-reviewer"
 
@@ -105,7 +105,7 @@ def reviewer_command(arguments: Sequence[str]) -> int:
     )
     add_apply_flags(parser)
     options = parser.parse_args(arguments)
-    from countersign.cli.public_keys import KeyExpiry  # noqa: PLC0415  # Imported lazily: cryptography and ssl are slow to load
+    from countersign.cli.registering.public_keys import KeyExpiry  # noqa: PLC0415  # Imported lazily: cryptography and ssl are slow to load
 
     if options.confirming and (options.renew or options.replace):
         parser.error("--confirming only adds keys: remove --renew and --replace")
@@ -149,7 +149,7 @@ def renew_passkeys(name: str, existing_reviewer: JsonObject, expiry: "KeyExpiry"
 
     Raises CountersignError if there are none.
     """
-    from countersign.cli.public_keys import list_passkeys  # noqa: PLC0415  # Imported lazily: cryptography and ssl are slow to load
+    from countersign.cli.registering.public_keys import list_passkeys  # noqa: PLC0415  # Imported lazily: cryptography and ssl are slow to load
 
     reviewer = read_reviewer(existing_reviewer)
     passkeys = {
@@ -197,7 +197,7 @@ def build_reviewer_manifests(
 
     The binding lets the person read change requests and create Approvals. Raises CountersignError.
     """
-    from countersign.cli.public_keys import build_new_key_entries  # noqa: PLC0415  # Imported lazily: cryptography and ssl are slow to load
+    from countersign.cli.registering.public_keys import build_new_key_entries  # noqa: PLC0415  # Imported lazily: cryptography and ssl are slow to load
 
     short = get_name(existing_reviewer) or derive_reviewer_name(name)
     _check_reviewer_is_same_person(name, existing_reviewer)
@@ -248,7 +248,7 @@ def replace_reviewer_keys(
 
     Its `confirmingKeys` stay as they are. Raises CountersignError.
     """
-    from countersign.cli.public_keys import (  # noqa: PLC0415  # Imported lazily: cryptography and ssl are slow to load
+    from countersign.cli.registering.public_keys import (  # noqa: PLC0415  # Imported lazily: cryptography and ssl are slow to load
         build_new_key_entries,
         compute_key_fingerprint,
         partition_registered_keys,
@@ -300,7 +300,7 @@ def is_reviewer_username(name: str, reviewer: JsonObject) -> bool:
 
 def _load_public_keys(key_source: str, terminal: Terminal) -> Sequence["FoundKey"]:
     """Loads the keys from `key_source`, and prints their fingerprints. Raises CountersignError."""
-    from countersign.cli.public_keys import load_public_keys  # noqa: PLC0415  # Imported lazily: cryptography and ssl are slow to load
+    from countersign.cli.registering.public_keys import load_public_keys  # noqa: PLC0415  # Imported lazily: cryptography and ssl are slow to load
 
     found = load_public_keys(key_source)
     for sentence in found.errors:

@@ -14,7 +14,17 @@ from typing import Final
 from countersign.api.deployers import identify_gitops_tool
 from countersign.api.names import GROUP, MANUAL
 from countersign.api.views import read_agent, read_reviewer
-from countersign.cli.agent_setup import (
+from countersign.cli.arguments import build_command_parser, build_kubectl, parse_text_argument
+from countersign.cli.cluster.kubectl import (
+    KubectlClient,
+    fetch_username,
+    list_objects,
+    run_concurrently,
+)
+from countersign.cli.console.manifest_lines import format_subjects
+from countersign.cli.console.program_name import get_program_name
+from countersign.cli.console.terminal import Terminal, style_yellow
+from countersign.cli.registering.agent_setup import (
     AGENT_ROLE,
     AGENTS_NAMESPACE,
     build_agent_manifests,
@@ -25,28 +35,26 @@ from countersign.cli.agent_setup import (
     build_user_agent_manifests,
     derive_personal_agent_name,
 )
-from countersign.cli.apply import (
+from countersign.cli.registering.apply import (
     add_apply_flags,
     apply_or_print_manifests,
     get_existing_object,
     is_dry_run,
 )
-from countersign.cli.arguments import build_command_parser, build_kubectl, parse_text_argument
-from countersign.cli.ci_users import (
+from countersign.cli.registering.ci_users import (
     check_users_are_not_people,
     parse_user_argument,
     warn_of_likely_mistakes,
     warn_of_other_github_subjects,
 )
-from countersign.cli.existing_account import list_registration_warnings, may_apply_binding
-from countersign.cli.kubectl import KubectlClient, fetch_username, list_objects, run_concurrently
-from countersign.cli.manifest_lines import format_subjects
-from countersign.cli.people_file import read_usernames
-from countersign.cli.program_name import get_program_name
-from countersign.cli.request_names import REVIEWERS
-from countersign.cli.resource_names import derive_agent_name, validate_namespace_name
-from countersign.cli.sponsors import list_missing_usernames
-from countersign.cli.terminal import Terminal, style_yellow
+from countersign.cli.registering.existing_account import (
+    list_registration_warnings,
+    may_apply_binding,
+)
+from countersign.cli.registering.people_file import read_usernames
+from countersign.cli.registering.resource_names import derive_agent_name, validate_namespace_name
+from countersign.cli.registering.sponsors import list_missing_usernames
+from countersign.cli.reviewing.request_names import REVIEWERS
 from countersign.decision.identify import is_glob, matches_username_pattern
 from countersign.kube.document import JsonObject, get_string
 from countersign.kube.errors import CountersignError
@@ -316,7 +324,7 @@ def _register_new_accounts(options: argparse.Namespace, documents: Sequence[Json
 def _check_and_describe_reading(
     options: argparse.Namespace, documents: Sequence[JsonObject]
 ) -> None:
-    from countersign.cli import read_access  # noqa: PLC0415  # Imported lazily: `--help` does not need the schemas
+    from countersign.cli.registering import read_access  # noqa: PLC0415  # Imported lazily: `--help` does not need the schemas
 
     if is_dry_run(options):
         read_access.check_namespaces_are_not_ours(options.read)

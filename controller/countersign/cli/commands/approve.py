@@ -14,26 +14,26 @@ from typing import Final
 
 from countersign.api.outcomes import ReviewerVerdict
 from countersign.cli.arguments import build_command_parser, build_kubectl, parse_text_argument
-from countersign.cli.commands.signing import (
-    ReviewSession,
-    format_registered_keys,
-    get_keys_for_verdict,
-)
-from countersign.cli.kubectl import (
+from countersign.cli.cluster.kubectl import (
     KubectlClient,
     fetch_username,
     list_countersign_objects,
     run_concurrently,
 )
-from countersign.cli.request_names import NoKeyError, find_change_requests
-from countersign.cli.ssh import (
+from countersign.cli.commands.signing import (
+    ReviewSession,
+    format_registered_keys,
+    get_keys_for_verdict,
+)
+from countersign.cli.console.terminal import Terminal
+from countersign.cli.reviewing.request_names import NoKeyError, find_change_requests
+from countersign.cli.reviewing.ssh import (
     LocalSshKey,
     LocalSshKeys,
     extract_key_data,
     find_local_keys,
     load_local_key,
 )
-from countersign.cli.terminal import Terminal
 from countersign.kube.clock import SystemClock
 from countersign.kube.document import JsonObject, get_name, get_string
 from countersign.kube.errors import CountersignError

@@ -18,9 +18,9 @@ from countersign.cli.arguments import (
     parse_duration_argument,
     parse_text_argument,
 )
-from countersign.cli.kubectl import KubectlClient, KubectlError, fetch_username
-from countersign.cli.program_name import get_program_name
-from countersign.cli.terminal import Terminal
+from countersign.cli.cluster.kubectl import KubectlClient, KubectlError, fetch_username
+from countersign.cli.console.program_name import get_program_name
+from countersign.cli.console.terminal import Terminal
 from countersign.decision.emergency import BREAK_GLASS_DURATION, describe_break_glass
 from countersign.kube.clock import SystemClock
 from countersign.kube.document import JsonObject

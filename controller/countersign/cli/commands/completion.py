@@ -20,8 +20,8 @@ from countersign.cli.arguments import (
     get_parser_of_command,
     list_argparse_actions,
 )
-from countersign.cli.kubectl import KubectlClient
-from countersign.cli.request_names import GET_OPEN_REQUESTS
+from countersign.cli.cluster.kubectl import KubectlClient
+from countersign.cli.reviewing.request_names import GET_OPEN_REQUESTS
 from countersign.kube.errors import CountersignError
 
 NameSource = Callable[[KubectlClient], list[str]]

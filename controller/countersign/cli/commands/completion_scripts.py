@@ -8,7 +8,7 @@ from collections.abc import Sequence
 from typing import Final
 
 from countersign.cli.arguments import build_parser_without_kubectl_flags
-from countersign.cli.terminal import write_utf8_output
+from countersign.cli.console.terminal import write_utf8_output
 
 _BASH: Final = r"""# bash completion for countersign and kubectl-countersign
 _countersign_complete() {

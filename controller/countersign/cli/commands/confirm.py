@@ -12,24 +12,24 @@ from countersign.api import sentences
 from countersign.api.outcomes import Outcome, ReviewerVerdict
 from countersign.api.views import read_reviewer
 from countersign.cli.arguments import build_command_parser, build_kubectl
-from countersign.cli.commands.approve import sign_change_requests
-from countersign.cli.commands.signing import check_reviewer_can_confirm_own_request
-from countersign.cli.kubectl import (
+from countersign.cli.cluster.kubectl import (
     KubectlClient,
     KubectlError,
     fetch_username,
     list_objects,
     run_concurrently,
 )
-from countersign.cli.program_name import get_program_name
-from countersign.cli.request_names import (
+from countersign.cli.commands.approve import sign_change_requests
+from countersign.cli.commands.signing import check_reviewer_can_confirm_own_request
+from countersign.cli.console.program_name import get_program_name
+from countersign.cli.console.terminal import Terminal
+from countersign.cli.reviewing.request_names import (
     CHANGE_REQUESTS,
     REVIEWERS,
     find_change_requests,
     process_each_request,
 )
-from countersign.cli.ssh import extract_key_data, find_local_keys
-from countersign.cli.terminal import Terminal
+from countersign.cli.reviewing.ssh import extract_key_data, find_local_keys
 from countersign.kube.api import Clock
 from countersign.kube.clock import SystemClock
 from countersign.kube.document import JsonObject, get_name, get_string

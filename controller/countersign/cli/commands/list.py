@@ -10,21 +10,21 @@ from datetime import datetime
 from typing import Final
 
 from countersign.cli.arguments import build_command_parser, build_kubectl, collect_kubectl_flags
-from countersign.cli.kubectl import (
+from countersign.cli.cluster.kubectl import (
     KubectlClient,
     KubectlError,
     fetch_username,
     list_countersign_objects,
     run_concurrently,
 )
-from countersign.cli.layout import print_table, print_text, print_truncated
-from countersign.cli.open_access import print_open_access
-from countersign.cli.request_names import (
+from countersign.cli.console.layout import print_table, print_text, print_truncated
+from countersign.cli.console.open_access import print_open_access
+from countersign.cli.console.terminal import Terminal, style_yellow, write_utf8_output
+from countersign.cli.reviewing.request_names import (
     CHANGE_REQUESTS,
     fetch_open_requests,
     format_review_command,
 )
-from countersign.cli.terminal import Terminal, style_yellow, write_utf8_output
 from countersign.kube.clock import SystemClock
 from countersign.kube.document import get_name, get_string
 from countersign.kube.words import format_truncated_list

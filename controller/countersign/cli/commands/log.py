@@ -19,6 +19,7 @@ from typing import Any, BinaryIO, Final, TypeVar
 
 from countersign.api.names import GROUP, MANUAL
 from countersign.cli.arguments import build_command_parser, build_kubectl, parse_since_argument
+from countersign.cli.cluster.kubectl import KubectlClient
 from countersign.cli.commands.log_stored import (
     describe_completeness,
     describe_unstopped_processes,
@@ -26,9 +27,8 @@ from countersign.cli.commands.log_stored import (
     list_running_pods,
 )
 from countersign.cli.commands.log_votes import audit_votes, print_votes
-from countersign.cli.kubectl import KubectlClient
-from countersign.cli.program_name import get_program_name
-from countersign.cli.terminal import Terminal
+from countersign.cli.console.program_name import get_program_name
+from countersign.cli.console.terminal import Terminal
 from countersign.decision_log.collector_formats import NoRecordError
 from countersign.decision_log.files import EndlessLineError, open_log_as_text, read_log_entries
 from countersign.decision_log.filters import RecordFilter

@@ -11,8 +11,8 @@ from urllib.parse import urlencode
 
 from countersign.api.log_segment import COLLECTION
 from countersign.api.names import MANUAL
-from countersign.cli.kubectl import KubectlClient, KubectlError, list_if_allowed
-from countersign.cli.program_name import get_program_name
+from countersign.cli.cluster.kubectl import KubectlClient, KubectlError, list_if_allowed
+from countersign.cli.console.program_name import get_program_name
 from countersign.decision_log.collector_formats import NoRecordError
 from countersign.decision_log.stored.coverage import Gap, find_gaps
 from countersign.decision_log.stored.reader import ProcessProgress, ShareReader, StoredLog

@@ -5,7 +5,7 @@ from collections import Counter
 from collections.abc import Iterator
 from typing import Final
 
-from countersign.cli.terminal import Terminal
+from countersign.cli.console.terminal import Terminal
 from countersign.decision_log.proofs.audit import VoteAudit, VoteCollector
 from countersign.presentation.printable import sanitize_line
 

@@ -13,7 +13,16 @@ from typing import Final
 from countersign.api.names import API_VERSION, DEFAULT_ENVIRONMENT, GROUP, MANUAL
 from countersign.api.types import AgentWrites, ProtectFrom, RecordDeletions, RetainVolumes
 from countersign.api.views import read_environment, read_reviewer
-from countersign.cli.apply import (
+from countersign.cli.arguments import build_command_parser, build_kubectl
+from countersign.cli.cluster.kubectl import (
+    KubectlClient,
+    KubectlError,
+    list_if_allowed,
+    list_objects,
+)
+from countersign.cli.console.program_name import get_program_name
+from countersign.cli.console.terminal import Terminal, style_yellow
+from countersign.cli.registering.apply import (
     add_apply_flags,
     apply_or_print_manifests,
     get_existing_object,
@@ -21,17 +30,13 @@ from countersign.cli.apply import (
     merge_key_lists,
     wait_until_enforced,
 )
-from countersign.cli.arguments import build_command_parser, build_kubectl
-from countersign.cli.ci_users import (
+from countersign.cli.registering.ci_users import (
     check_users_are_not_people,
     parse_user_argument,
     warn_of_likely_mistakes,
 )
-from countersign.cli.kubectl import KubectlClient, KubectlError, list_if_allowed, list_objects
-from countersign.cli.program_name import get_program_name
-from countersign.cli.request_names import REVIEWERS
-from countersign.cli.resource_names import validate_namespace_name
-from countersign.cli.terminal import Terminal, style_yellow
+from countersign.cli.registering.resource_names import validate_namespace_name
+from countersign.cli.reviewing.request_names import REVIEWERS
 from countersign.decision.identify import ActorDirectory, Agent
 from countersign.kube.document import Json, JsonObject, get_list, get_mapping, get_name
 from countersign.kube.errors import CountersignError

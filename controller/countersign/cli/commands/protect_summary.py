@@ -10,9 +10,9 @@ from typing import Final
 from countersign.api.names import GROUP
 from countersign.api.types import Mode, ProtectedEnvironment, ProtectFrom
 from countersign.api.v1alpha1 import parse_environment, parse_namespace
-from countersign.cli.access import fetch_rbac
-from countersign.cli.kubectl import KubectlClient, list_if_allowed
-from countersign.cli.write_access_gaps import check_write_access
+from countersign.cli.cluster.access import fetch_rbac
+from countersign.cli.cluster.kubectl import KubectlClient, list_if_allowed
+from countersign.cli.registering.write_access_gaps import check_write_access
 from countersign.decision.coverage import select_applicable_environments
 from countersign.decision.identify import ActorDirectory
 from countersign.decision.request import UserInfo

@@ -1,6 +1,7 @@
 """`kubectl countersign remove reviewer` and `remove agent`, the inverses of `add`.
 
-They send ordinary requests, and so need the same approvals as kubectl. cli/removal.py plans them.
+They send ordinary requests, and so need the same approvals as kubectl.
+cli/registering/removal.py plans them.
 """
 
 import argparse
@@ -11,24 +12,28 @@ from typing import TYPE_CHECKING, Final
 
 from countersign.api.names import GROUP
 from countersign.api.views import read_agent, read_reviewer
-from countersign.cli.agent_setup import build_agent_manifests
-from countersign.cli.apply import derive_resource_name, get_context_name, get_existing_object
 from countersign.cli.arguments import build_command_parser, build_kubectl, parse_text_argument
+from countersign.cli.cluster.kubectl import KubectlClient, list_objects, run_concurrently
 from countersign.cli.commands.add import find_existing_reviewer, is_reviewer_username
-from countersign.cli.confirmation import require_confirmation
-from countersign.cli.kubectl import KubectlClient, list_objects, run_concurrently
-from countersign.cli.manifest_lines import format_object, format_subjects
-from countersign.cli.request_names import REVIEWERS
-from countersign.cli.resource_names import derive_agent_name
-from countersign.cli.sponsors import build_sponsor_patches
-from countersign.cli.terminal import Terminal, style_green, style_yellow
+from countersign.cli.console.confirmation import require_confirmation
+from countersign.cli.console.manifest_lines import format_object, format_subjects
+from countersign.cli.console.terminal import Terminal, style_green, style_yellow
+from countersign.cli.registering.agent_setup import build_agent_manifests
+from countersign.cli.registering.apply import (
+    derive_resource_name,
+    get_context_name,
+    get_existing_object,
+)
+from countersign.cli.registering.resource_names import derive_agent_name
+from countersign.cli.registering.sponsors import build_sponsor_patches
+from countersign.cli.reviewing.request_names import REVIEWERS
 from countersign.kube.clock import SystemClock
 from countersign.kube.document import JsonObject, get_name, get_namespace, get_string
 from countersign.kube.errors import CountersignError
 
 if TYPE_CHECKING:
-    from countersign.cli.access import RbacObjects
-    from countersign.cli.removal import RemovalPlan, Step
+    from countersign.cli.cluster.access import RbacObjects
+    from countersign.cli.registering.removal import RemovalPlan, Step
 
 _REVIEWER_EXAMPLES: Final = """\
   {program} remove reviewer bob                    Bob can no longer approve, or start agents
@@ -53,7 +58,8 @@ def reviewer_command(arguments: Sequence[str]) -> int:
     )
     _add_flags(parser)
     options = parser.parse_args(arguments)
-    from countersign.cli import access, removal  # noqa: PLC0415  # Imported lazily: `--help` does not need the schemas
+    from countersign.cli.cluster import access  # noqa: PLC0415  # Imported lazily: `--help` does not need the schemas
+    from countersign.cli.registering import removal  # noqa: PLC0415  # Imported lazily: `--help` does not need the schemas
 
     cluster = build_kubectl(options)
     reviewer = find_existing_reviewer(cluster, options.name)
@@ -100,7 +106,7 @@ def agent_command(arguments: Sequence[str]) -> int:
     )
     _add_flags(parser)
     options = parser.parse_args(arguments)
-    from countersign.cli import removal  # noqa: PLC0415  # Imported lazily: `--help` does not need the schemas
+    from countersign.cli.registering import removal  # noqa: PLC0415  # Imported lazily: `--help` does not need the schemas
 
     cluster = build_kubectl(options)
     manifests = {each["kind"]: each for each in build_agent_manifests(options.name, [])}
@@ -122,7 +128,7 @@ def _add_flags(parser: argparse.ArgumentParser) -> None:
 
 
 def _require_rbac(cluster: KubectlClient) -> "RbacObjects":
-    from countersign.cli.access import fetch_rbac  # noqa: PLC0415  # Imported lazily: `--help` does not need the schemas
+    from countersign.cli.cluster.access import fetch_rbac  # noqa: PLC0415  # Imported lazily: `--help` does not need the schemas
 
     rbac = fetch_rbac(cluster)
     if rbac is None:

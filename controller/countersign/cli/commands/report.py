@@ -20,11 +20,11 @@ from countersign.api.names import GROUP
 from countersign.api.outcomes import COUNTED
 from countersign.api.views import read_environment, read_reviewer
 from countersign.cli.arguments import build_command_parser, build_kubectl, parse_since_argument
+from countersign.cli.cluster.kubectl import KubectlClient, list_objects, run_concurrently
 from countersign.cli.commands.log import print_and_return_status, read_log, warn_of_unreadable_lines
-from countersign.cli.kubectl import KubectlClient, list_objects, run_concurrently
-from countersign.cli.output import add_output_flag, print_document
-from countersign.cli.program_name import get_program_name
-from countersign.cli.terminal import Terminal, style_dim
+from countersign.cli.console.output import add_output_flag, print_document
+from countersign.cli.console.program_name import get_program_name
+from countersign.cli.console.terminal import Terminal, style_dim
 from countersign.decision.identify import is_machine_username
 from countersign.decision_log.collector_formats import NoRecordError
 from countersign.decision_log.reader import EARLIEST_TIME, read_records

@@ -14,17 +14,17 @@ from countersign.api.sentences import parse_pending_request_name
 from countersign.api.suspension import ANNOTATION_RESUMED, is_suspended
 from countersign.api.views import read_agent
 from countersign.cli.arguments import build_command_parser, build_kubectl, parse_text_argument
-from countersign.cli.kubectl import KubectlClient, KubectlError, run_concurrently
-from countersign.cli.program_name import get_program_name
-from countersign.cli.request_names import CHANGE_REQUESTS
-from countersign.cli.suspended_agents import (
+from countersign.cli.cluster.kubectl import KubectlClient, KubectlError, run_concurrently
+from countersign.cli.commands.suspended_agents import (
     IDENTITIES,
     add_agent_arguments,
     build_unknown_agent_error,
     list_identities,
     parse_agent_names,
 )
-from countersign.cli.terminal import Terminal, print_error
+from countersign.cli.console.program_name import get_program_name
+from countersign.cli.console.terminal import Terminal, print_error
+from countersign.cli.reviewing.request_names import CHANGE_REQUESTS
 from countersign.kube.api import Clock
 from countersign.kube.clock import SystemClock
 from countersign.kube.document import JsonObject

@@ -16,20 +16,6 @@ from typing import Final
 from countersign.api.names import GROUP
 from countersign.api.usernames import casefold_username, omit_short_names
 from countersign.api.views import read_agent, read_reviewer
-from countersign.cli import child_process
-from countersign.cli.agent_kubeconfig import (
-    AgentCredentialFiles,
-    build_token_kubeconfig,
-    create_private_temp_dir,
-)
-from countersign.cli.agent_setup import build_agent_manifests
-from countersign.cli.agent_token import (
-    TOKEN_DURATION,
-    build_not_sponsor_error,
-    fetch_agent_identity,
-    find_agent_service_account,
-)
-from countersign.cli.apply import apply_manifests, get_existing_object
 from countersign.cli.arguments import (
     build_command_parser,
     build_kubectl,
@@ -38,12 +24,31 @@ from countersign.cli.arguments import (
     reject_empty_value,
     split_at_double_dash,
 )
-from countersign.cli.impersonation import describe_how_agent_can_bypass
-from countersign.cli.kubectl import KubectlClient, KubectlError, fetch_username, list_objects
-from countersign.cli.program_name import get_program_name
-from countersign.cli.request_names import REVIEWERS
-from countersign.cli.resource_names import derive_agent_name
-from countersign.cli.terminal import Part, Terminal, style_bold, style_dim, style_yellow
+from countersign.cli.cluster.kubectl import (
+    KubectlClient,
+    KubectlError,
+    fetch_username,
+    list_objects,
+)
+from countersign.cli.console.program_name import get_program_name
+from countersign.cli.console.terminal import Part, Terminal, style_bold, style_dim, style_yellow
+from countersign.cli.registering.agent_setup import build_agent_manifests
+from countersign.cli.registering.apply import apply_manifests, get_existing_object
+from countersign.cli.registering.resource_names import derive_agent_name
+from countersign.cli.reviewing.request_names import REVIEWERS
+from countersign.cli.running import child_process
+from countersign.cli.running.agent_kubeconfig import (
+    AgentCredentialFiles,
+    build_token_kubeconfig,
+    create_private_temp_dir,
+)
+from countersign.cli.running.agent_token import (
+    TOKEN_DURATION,
+    build_not_sponsor_error,
+    fetch_agent_identity,
+    find_agent_service_account,
+)
+from countersign.cli.running.impersonation import describe_how_agent_can_bypass
 from countersign.kube.clock import SystemClock
 from countersign.kube.document import JsonObject
 from countersign.kube.errors import CountersignError

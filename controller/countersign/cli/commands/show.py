@@ -9,11 +9,11 @@ from datetime import datetime
 from typing import Final
 
 from countersign.cli.arguments import build_command_parser, build_kubectl
-from countersign.cli.kubectl import KubectlClient, list_countersign_objects
-from countersign.cli.layout import print_labelled_values, print_text
-from countersign.cli.output import add_output_flag, print_document
-from countersign.cli.request_names import find_change_requests, process_each_request
-from countersign.cli.terminal import Terminal
+from countersign.cli.cluster.kubectl import KubectlClient, list_countersign_objects
+from countersign.cli.console.layout import print_labelled_values, print_text
+from countersign.cli.console.output import add_output_flag, print_document
+from countersign.cli.console.terminal import Terminal
+from countersign.cli.reviewing.request_names import find_change_requests, process_each_request
 from countersign.kube.clock import SystemClock
 from countersign.kube.document import JsonObject
 from countersign.presentation.batches import BatchRow, describe_batch

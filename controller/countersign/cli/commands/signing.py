@@ -13,22 +13,22 @@ from countersign.api.names import GROUP, MAX_REQUESTS_PER_SIGNATURE
 from countersign.api.outcomes import Outcome, ReviewerVerdict
 from countersign.api.status_types import Cause
 from countersign.api.views import read_reviewer
+from countersign.cli.cluster.kubectl import KubectlClient, KubectlError, run_concurrently
 from countersign.cli.commands.show import (
     add_number_to_table_row,
     print_request,
     print_request_batch,
 )
-from countersign.cli.kubectl import KubectlClient, KubectlError, run_concurrently
-from countersign.cli.layout import print_labelled_values, print_text
-from countersign.cli.program_name import get_program_name
-from countersign.cli.request_names import (
+from countersign.cli.console.layout import print_labelled_values, print_text
+from countersign.cli.console.program_name import get_program_name
+from countersign.cli.console.terminal import NoTerminalError, Terminal, print_error, style_yellow
+from countersign.cli.reviewing.request_names import (
     CHANGE_REQUESTS,
     NoKeyError,
     format_review_command,
     process_each_request,
 )
-from countersign.cli.ssh import LocalSshKeys, sign_request_text
-from countersign.cli.terminal import NoTerminalError, Terminal, print_error, style_yellow
+from countersign.cli.reviewing.ssh import LocalSshKeys, sign_request_text
 from countersign.kube.document import JsonObject, get_list, get_name, get_string
 from countersign.kube.errors import CountersignError
 from countersign.kube.times import format_stored_time

@@ -19,14 +19,18 @@ from countersign.api.names import MANUAL
 from countersign.api.suspension import MAX_REASON, describe_suspension, is_suspended
 from countersign.api.types import Suspension
 from countersign.cli.arguments import build_command_parser, build_kubectl, parse_text_argument
+from countersign.cli.cluster.kubectl import (
+    KubectlClient,
+    KubectlError,
+    fetch_username,
+    run_concurrently,
+)
 from countersign.cli.commands.suspend_access import (
     AgentPermissions,
     find_operator_namespace,
     read_operator_heartbeat,
 )
-from countersign.cli.kubectl import KubectlClient, KubectlError, fetch_username, run_concurrently
-from countersign.cli.program_name import get_program_name
-from countersign.cli.suspended_agents import (
+from countersign.cli.commands.suspended_agents import (
     IDENTITIES,
     add_agent_arguments,
     build_unknown_agent_error,
@@ -34,7 +38,8 @@ from countersign.cli.suspended_agents import (
     parse_agent_names,
     parse_suspension,
 )
-from countersign.cli.terminal import Terminal, print_error, style_red
+from countersign.cli.console.program_name import get_program_name
+from countersign.cli.console.terminal import Terminal, print_error, style_red
 from countersign.kube.api import Clock
 from countersign.kube.clock import SystemClock
 from countersign.kube.document import JsonObject

@@ -14,8 +14,8 @@ from countersign.api.names import MANUAL
 from countersign.api.status_types import ReportedBypass
 from countersign.api.types import AgentIdentity
 from countersign.api.views import read_agent
-from countersign.cli.kubectl import KubectlClient, KubectlError, run_concurrently
-from countersign.cli.terminal import Terminal, style_red, style_yellow
+from countersign.cli.cluster.kubectl import KubectlClient, KubectlError, run_concurrently
+from countersign.cli.console.terminal import Terminal, style_red, style_yellow
 from countersign.kube.document import JsonObject, get_list, get_name, get_string
 from countersign.kube.owner import OWNER_CLUSTER_ROLE, get_operator_namespace
 from countersign.presentation.printable import sanitize_line

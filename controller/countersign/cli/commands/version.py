@@ -7,9 +7,9 @@ from typing import Final
 
 from countersign.api.names import GROUP
 from countersign.cli.arguments import build_command_parser, build_kubectl
-from countersign.cli.kubectl import KubectlClient, list_if_allowed, run_concurrently
-from countersign.cli.output import add_output_flag, print_document
-from countersign.cli.terminal import Terminal
+from countersign.cli.cluster.kubectl import KubectlClient, list_if_allowed, run_concurrently
+from countersign.cli.console.output import add_output_flag, print_document
+from countersign.cli.console.terminal import Terminal
 from countersign.kube.document import Json, get_list, get_name, get_namespace, get_string
 from countersign.kube.errors import CountersignError
 

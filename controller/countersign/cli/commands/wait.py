@@ -15,18 +15,18 @@ from typing import Final
 from countersign.api.names import REASON_TARGET_CHANGED
 from countersign.api.outcomes import Outcome
 from countersign.api.status_types import Cause
-from countersign.cli import child_process
 from countersign.cli.arguments import (
     build_command_parser,
     build_kubectl,
     fail_for_missing_double_dash,
     split_at_double_dash,
 )
-from countersign.cli.kubectl import KubectlClient, KubectlError
-from countersign.cli.layout import print_text
-from countersign.cli.process_lock import run_job_once_across_processes
-from countersign.cli.request_names import CHANGE_REQUESTS
-from countersign.cli.terminal import Terminal
+from countersign.cli.cluster.kubectl import KubectlClient, KubectlError
+from countersign.cli.console.layout import print_text
+from countersign.cli.console.terminal import Terminal
+from countersign.cli.reviewing.request_names import CHANGE_REQUESTS
+from countersign.cli.running import child_process
+from countersign.cli.running.process_lock import run_job_once_across_processes
 from countersign.kube.api import Clock
 from countersign.kube.clock import SystemClock
 from countersign.kube.document import JsonObject, get_list

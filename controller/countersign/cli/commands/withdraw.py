@@ -10,9 +10,9 @@ from typing import Final
 from countersign.api.names import ANNOTATION_WITHDRAWN
 from countersign.api.outcomes import Outcome
 from countersign.cli.arguments import build_command_parser, build_kubectl
-from countersign.cli.kubectl import KubectlClient, KubectlError, fetch_username
-from countersign.cli.request_names import CHANGE_REQUESTS, find_change_requests
-from countersign.cli.terminal import Terminal
+from countersign.cli.cluster.kubectl import KubectlClient, KubectlError, fetch_username
+from countersign.cli.console.terminal import Terminal
+from countersign.cli.reviewing.request_names import CHANGE_REQUESTS, find_change_requests
 from countersign.kube.errors import CountersignError
 from countersign.presentation.request_view import RequestView, parse_change_request_view
 

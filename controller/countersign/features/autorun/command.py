@@ -15,33 +15,18 @@ from typing import Final
 
 from countersign.api.names import GROUP
 from countersign.api.views import read_agent
-from countersign.cli.agent_kubeconfig import (
-    AgentContext,
-    AgentCredentialFiles,
-    create_private_temp_dir,
-    verify_credentials_match_agent,
-    verify_service_account_identity,
-)
-from countersign.cli.agent_setup import derive_personal_agent_name
-from countersign.cli.agent_token import (
-    build_not_sponsor_error,
-    fetch_agent_identity,
-    find_agent_service_account,
-)
 from countersign.cli.arguments import (
     build_command_parser,
     build_kubectl_per_context,
     collect_kubectl_flags,
     reject_empty_value,
 )
-from countersign.cli.child_process import use_exit_handlers
+from countersign.cli.cluster.current_context import load_current_context
+from countersign.cli.cluster.kubectl import KubectlClient, KubectlError, list_objects
 from countersign.cli.commands.run import add_agent_credentials_for_cluster, create_agent
-from countersign.cli.confirmation import require_confirmation
-from countersign.cli.current_context import load_current_context
-from countersign.cli.kubectl import KubectlClient, KubectlError, list_objects
-from countersign.cli.program_name import get_program_name
-from countersign.cli.resource_names import derive_agent_name
-from countersign.cli.terminal import (
+from countersign.cli.console.confirmation import require_confirmation
+from countersign.cli.console.program_name import get_program_name
+from countersign.cli.console.terminal import (
     Terminal,
     style_bold,
     style_dim,
@@ -50,6 +35,21 @@ from countersign.cli.terminal import (
     style_yellow,
     write_utf8_output,
 )
+from countersign.cli.registering.agent_setup import derive_personal_agent_name
+from countersign.cli.registering.resource_names import derive_agent_name
+from countersign.cli.running.agent_kubeconfig import (
+    AgentContext,
+    AgentCredentialFiles,
+    create_private_temp_dir,
+    verify_credentials_match_agent,
+    verify_service_account_identity,
+)
+from countersign.cli.running.agent_token import (
+    build_not_sponsor_error,
+    fetch_agent_identity,
+    find_agent_service_account,
+)
+from countersign.cli.running.child_process import use_exit_handlers
 from countersign.features.autorun import login_wrapper, token_cache, tool_config
 from countersign.features.autorun.dependencies import check_files_are_not_temporary
 from countersign.features.autorun.kubeconfig import (

@@ -16,16 +16,16 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Final
 
-from countersign.cli.agent_kubeconfig import verify_credentials_match_agent
-from countersign.cli.agent_setup import derive_personal_agent_name
-from countersign.cli.agent_token import (
+from countersign.cli.cluster.current_context import load_current_context
+from countersign.cli.cluster.kubectl import Kubectl, KubectlError, disable_kuberc
+from countersign.cli.cluster.status import NOT_CONFIGURED, UNKNOWN_KIND, UNREACHABLE
+from countersign.cli.registering.agent_setup import derive_personal_agent_name
+from countersign.cli.running.agent_kubeconfig import verify_credentials_match_agent
+from countersign.cli.running.agent_token import (
     fetch_agent_identity,
     find_agent_service_account,
     request_agent_token,
 )
-from countersign.cli.current_context import load_current_context
-from countersign.cli.kubectl import Kubectl, KubectlError, disable_kuberc
-from countersign.cli.status import NOT_CONFIGURED, UNKNOWN_KIND, UNREACHABLE
 from countersign.features.autorun.tool_detection import PERSON_VARIABLE
 from countersign.kube.document import Json, JsonObject, get_list, get_mapping, get_string
 from countersign.kube.errors import CountersignError

@@ -2,7 +2,7 @@
 
 from collections.abc import Iterator
 
-from countersign.cli.commands.doctor_setup import Finding, FindingState
+from countersign.cli.commands.doctor.setup import Finding, FindingState
 from countersign.features.autorun.tool_identities import check_coding_tools_use_agent_identity
 
 

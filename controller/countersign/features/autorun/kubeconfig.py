@@ -6,8 +6,8 @@ It contains no credentials: it calls the command `agent-login` as an exec plugin
 import json
 from collections.abc import Iterator, Sequence
 
-from countersign.cli.agent_kubeconfig import AgentContext, build_agent_kubeconfig
-from countersign.cli.agent_token import EXEC_API
+from countersign.cli.running.agent_kubeconfig import AgentContext, build_agent_kubeconfig
+from countersign.cli.running.agent_token import EXEC_API
 from countersign.features.autorun.paths import AUTORUN_DOCS, EXPORTS, KUBECONFIG, MANAGED_DIR
 from countersign.features.autorun.settings import ToolSettings
 from countersign.features.autorun.tools import TOOLS, render_exports_script

@@ -12,10 +12,10 @@ from contextlib import suppress
 from pathlib import Path
 from time import time
 
-from countersign.cli.agent_token import EXEC_API
-from countersign.cli.child_process import install_exit_handlers
-from countersign.cli.program_name import get_program_name
-from countersign.cli.terminal import Terminal, write_utf8_output
+from countersign.cli.console.program_name import get_program_name
+from countersign.cli.console.terminal import Terminal, write_utf8_output
+from countersign.cli.running.agent_token import EXEC_API
+from countersign.cli.running.child_process import install_exit_handlers
 from countersign.features.autorun.credential import CredentialRequest, fetch_agent_credential
 from countersign.features.autorun.paths import AUTORUN_DOCS
 from countersign.features.autorun.token_cache import get_cached_credential

@@ -14,13 +14,13 @@ from collections.abc import Iterator, Mapping, Sequence
 from pathlib import Path
 from typing import Final
 
-from countersign.cli.agent_kubeconfig import (
+from countersign.cli.cluster.kubectl import Kubectl, KubectlError
+from countersign.cli.running.agent_kubeconfig import (
     AgentContext,
     build_agent_kubeconfig,
     create_private_temp_dir,
 )
-from countersign.cli.agent_token import write_private_json
-from countersign.cli.kubectl import Kubectl, KubectlError
+from countersign.cli.running.agent_token import write_private_json
 from countersign.features.autorun.credential import uses_impersonation
 from countersign.features.autorun.paths import (
     AUTORUN_DOCS,

@@ -9,8 +9,8 @@ from functools import cache
 from pathlib import Path
 from typing import NamedTuple
 
-from countersign.cli.kubectl import Kubectl, KubectlError, fetch_username
-from countersign.cli.program_name import get_program_name
+from countersign.cli.cluster.kubectl import Kubectl, KubectlError, fetch_username
+from countersign.cli.console.program_name import get_program_name
 from countersign.features.autorun.credential import uses_agent_login_plugin
 from countersign.features.autorun.login_wrapper import (
     PlannedKubeconfigs,

@@ -11,18 +11,18 @@ from typing import Final
 from countersign.api.cloud import ROLE_FORMATS, CloudProvider, detect_cloud_provider
 from countersign.api.names import GROUP, MANUAL, RBAC
 from countersign.api.types import Mode
-from countersign.cli.agent_setup import AGENTS_NAMESPACE
-from countersign.cli.agent_token import fetch_agent_identity
-from countersign.cli.apply import (
+from countersign.cli.arguments import build_command_parser, build_kubectl, parse_duration_argument
+from countersign.cli.cluster.kubectl import KubectlClient, list_objects
+from countersign.cli.commands import protect
+from countersign.cli.registering.agent_setup import AGENTS_NAMESPACE
+from countersign.cli.registering.apply import (
     add_apply_flags,
     apply_or_print_manifests,
     get_existing_object,
     is_dry_run,
 )
-from countersign.cli.arguments import build_command_parser, build_kubectl, parse_duration_argument
-from countersign.cli.commands import protect
-from countersign.cli.kubectl import KubectlClient, list_objects
-from countersign.cli.resource_names import derive_agent_name, validate_namespace_name
+from countersign.cli.registering.resource_names import derive_agent_name, validate_namespace_name
+from countersign.cli.running.agent_token import fetch_agent_identity
 from countersign.features.cloud.checks import get_annotated_cloud_role
 from countersign.kube.document import (
     Json,

@@ -5,7 +5,7 @@ from typing import Final
 
 from countersign.api.names import MANUAL
 from countersign.api.types import Mode, ProtectedEnvironment, ProtectFrom
-from countersign.cli.commands.doctor_setup import ClusterObjects, Finding, FindingState
+from countersign.cli.commands.doctor.setup import ClusterObjects, Finding, FindingState
 from countersign.kube.document import JsonObject, get_name, get_namespaced_name, get_string_map
 from countersign.kube.words import format_truncated_list
 

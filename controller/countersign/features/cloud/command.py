@@ -20,7 +20,6 @@ from typing import Final
 from countersign.api.cloud import TOKEN_LIFETIME, CloudAccount, CloudProvider, detect_cloud_provider
 from countersign.api.intent import ANNOTATION_INTENT, Intent
 from countersign.api.names import ANNOTATION_REASON, GROUP
-from countersign.cli import child_process
 from countersign.cli.arguments import (
     build_command_parser,
     build_kubectl,
@@ -29,18 +28,19 @@ from countersign.cli.arguments import (
     parse_text_argument,
     split_at_double_dash,
 )
-from countersign.cli.commands.wait import wait_command
-from countersign.cli.kubectl import (
+from countersign.cli.cluster.kubectl import (
     KubectlClient,
     KubectlError,
     detect_raw_path_prefix,
     fetch_username,
     list_objects,
 )
-from countersign.cli.process_lock import run_job_once_across_processes
-from countersign.cli.program_name import get_program_name
-from countersign.cli.request_names import CHANGE_REQUESTS
-from countersign.cli.terminal import Terminal
+from countersign.cli.commands.wait import wait_command
+from countersign.cli.console.program_name import get_program_name
+from countersign.cli.console.terminal import Terminal
+from countersign.cli.reviewing.request_names import CHANGE_REQUESTS
+from countersign.cli.running import child_process
+from countersign.cli.running.process_lock import run_job_once_across_processes
 from countersign.features.cloud.environment import (
     TOKEN_FILE,
     build_cloud_token_variables,

@@ -16,9 +16,15 @@ from countersign.api.types import AgentIdentity, Profile
 from countersign.api.v1alpha1 import parse_agent_identity
 from countersign.api.views import read_environment
 from countersign.cli.arguments import build_command_parser, build_kubectl
-from countersign.cli.output import FORMATS, print_document
-from countersign.cli.program_name import get_program_name
-from countersign.cli.terminal import Terminal, style_bold, style_green, style_red, style_yellow
+from countersign.cli.console.output import FORMATS, print_document
+from countersign.cli.console.program_name import get_program_name
+from countersign.cli.console.terminal import (
+    Terminal,
+    style_bold,
+    style_green,
+    style_red,
+    style_yellow,
+)
 from countersign.kube.document import JsonObject, get_list, get_name, get_string, parse_json
 from countersign.kube.errors import CountersignError
 from countersign.kube.owner import get_operator_namespace

@@ -9,9 +9,9 @@ from collections.abc import Sequence
 from typing import Final
 
 from countersign.api.names import MANUAL
-from countersign.cli import child_process
 from countersign.cli.arguments import build_command_parser, build_kubectl
-from countersign.cli.terminal import Terminal
+from countersign.cli.console.terminal import Terminal
+from countersign.cli.running import child_process
 from countersign.kube.document import get_list, get_namespace
 from countersign.kube.errors import CountersignError
 

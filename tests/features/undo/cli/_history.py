@@ -12,7 +12,7 @@ from urllib.parse import parse_qs, unquote
 
 from countersign.api.built_in_groups import BUILT_IN_GROUPS
 from countersign.api.names import API_VERSION
-from countersign.cli.kubectl import KubectlError
+from countersign.cli.cluster.kubectl import KubectlError
 from countersign.features.undo.cli.apply import journal
 from countersign.features.undo.cli.changes import show_changes
 from countersign.features.undo.cli.context import UndoOptions

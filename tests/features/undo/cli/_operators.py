@@ -1,6 +1,6 @@
 """A HistoryCluster with an operator: its CRD, role, binding, Deployment, Service and webhook."""
 
-from countersign.cli.kubectl import KubectlError
+from countersign.cli.cluster.kubectl import KubectlError
 from countersign.features.undo.history.entry import UNKNOWN_USER
 from countersign.kube.document import get_owner_uids, get_uid, is_terminating
 from countersign.kube.times import render_time

@@ -14,7 +14,7 @@ from typing import Any
 
 import pytest
 
-from countersign.cli.kubectl import KubectlError
+from countersign.cli.cluster.kubectl import KubectlError
 from countersign.features.undo.cli import dialog
 from countersign.features.undo.cli.context import UndoOptions
 from countersign.features.undo.cli.read.history_filter import HistoryFilter

@@ -5,7 +5,7 @@ import shlex
 
 import pytest
 
-from countersign.cli.kubectl import KubectlError
+from countersign.cli.cluster.kubectl import KubectlError
 from countersign.features.undo.cli import changes, dialog, discard, undo
 from countersign.kube.errors import CountersignError
 from countersign.kube.times import format_time, render_time

@@ -4,7 +4,7 @@ from unittest.mock import Mock
 
 import pytest
 
-from countersign.cli.kubectl import KubectlError
+from countersign.cli.cluster.kubectl import KubectlError
 from countersign.features.undo.cli.plan.default_classes import leave_default_to_successor
 from countersign.features.undo.cli.plan.notes import StepCause
 from countersign.features.undo.cli.plan.step import UndoAction, UndoStep

@@ -2,7 +2,7 @@
 
 import pytest
 
-from countersign.cli.kubectl import KubectlError
+from countersign.cli.cluster.kubectl import KubectlError
 from countersign.features.undo.cli.discard import discard_retained_data
 from countersign.kube.errors import CountersignError
 from tests.features.undo.cli._retained import LATER, FakeRetentionCluster, run_undo

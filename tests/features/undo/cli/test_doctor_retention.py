@@ -2,7 +2,7 @@
 
 import pytest
 
-from countersign.cli.commands.doctor_setup import ClusterObjects, FindingState
+from countersign.cli.commands.doctor.setup import ClusterObjects, FindingState
 from countersign.features.undo.cli.doctor import check_undo
 from tests.cli.commands._team import NOW, build_environment
 from tests.features.undo.cli._history import HistoryCluster, build

@@ -4,7 +4,7 @@ from copy import deepcopy
 
 import pytest
 
-from countersign.cli.kubectl import KubectlError
+from countersign.cli.cluster.kubectl import KubectlError
 from countersign.kube.errors import CountersignError
 from tests.features.undo.cli._deletions import PRUNE, create, delete, delete_namespace
 from tests.features.undo.cli._history import (

@@ -4,7 +4,7 @@ import json
 
 import pytest
 
-from countersign.cli.commands.doctor_setup import ClusterObjects, FindingState
+from countersign.cli.commands.doctor.setup import ClusterObjects, FindingState
 from countersign.features.undo.cli.doctor import check_undo
 from countersign.kube.errors import CountersignError
 from countersign.kube.times import format_time, render_time_microseconds

@@ -11,7 +11,7 @@ from typing import NamedTuple
 
 import pytest
 
-from countersign.cli.kubectl import KubectlError
+from countersign.cli.cluster.kubectl import KubectlError
 from countersign.kube.errors import CountersignError
 from countersign.kube.times import render_time
 from tests.features.undo.cli._deletions import PRUNE, attempt, create, delete

@@ -4,7 +4,7 @@ from collections import Counter
 
 import pytest
 
-from countersign.cli.kubectl import KubectlError
+from countersign.cli.cluster.kubectl import KubectlError
 from countersign.features.undo.cli.read.cache import CachingClient
 from countersign.features.undo.cli.read.entries_by_name import EntriesByName
 from countersign.features.undo.cli.read.history import EVERYTHING

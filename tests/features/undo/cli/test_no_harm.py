@@ -7,8 +7,8 @@ import time
 
 import pytest
 
-from countersign.cli.kubectl import KubectlError
-from countersign.cli.status import Status
+from countersign.cli.cluster.kubectl import KubectlError
+from countersign.cli.cluster.status import Status
 from countersign.features.undo.cli.apply.quotas import fits_quota_without
 from countersign.kube.document import get_uid
 from tests.features.undo.cli._history import CONFLICT, IMMUTABLE, build

@@ -4,7 +4,7 @@ from copy import deepcopy
 
 import pytest
 
-from countersign.cli.kubectl import KubectlError
+from countersign.cli.cluster.kubectl import KubectlError
 from countersign.features.undo.cli.dialog import explain_permission_errors
 from countersign.kube.document import get_owner_uids, get_uid
 from countersign.kube.errors import CountersignError

@@ -2,7 +2,7 @@
 
 import pytest
 
-from countersign.cli.kubectl import KubectlError
+from countersign.cli.cluster.kubectl import KubectlError
 from countersign.features.undo.cli import unretain
 from countersign.features.undo.cli.completion import list_restorable_names
 from countersign.features.undo.cli.doctor import recommend_retaining_volumes

@@ -4,8 +4,8 @@ import re
 
 import pytest
 
-from countersign.cli.kubectl import KubectlError
-from countersign.cli.terminal import Terminal
+from countersign.cli.cluster.kubectl import KubectlError
+from countersign.cli.console.terminal import Terminal
 from countersign.features.undo.cli.apply import journal
 from countersign.features.undo.volumes.record import LOST_KEY
 from countersign.kube.errors import CountersignError

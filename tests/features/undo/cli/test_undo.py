@@ -8,9 +8,9 @@ import re
 
 import pytest
 
-from countersign.cli.kubectl import KubectlError
-from countersign.cli.program_name import get_program_name
-from countersign.cli.terminal import NoTerminalError, Terminal
+from countersign.cli.cluster.kubectl import KubectlError
+from countersign.cli.console.program_name import get_program_name
+from countersign.cli.console.terminal import NoTerminalError, Terminal
 from countersign.features.undo.cli.dialog import explain_permission_errors
 from countersign.features.undo.cli.listing.restorable import print_restorable_deletions
 from countersign.features.undo.cli.read.history_store import NO_HISTORY

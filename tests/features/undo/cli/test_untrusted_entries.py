@@ -7,7 +7,7 @@ import pytest
 from hypothesis import HealthCheck, given, settings
 from hypothesis import strategies as st
 
-from countersign.cli.kubectl import KubectlError
+from countersign.cli.cluster.kubectl import KubectlError
 from countersign.features.undo.history.entry import ObjectLocation
 from countersign.kube.errors import CountersignError
 from tests.features.undo.cli._agents import ACCOUNT, register

@@ -8,7 +8,7 @@ from datetime import timedelta
 import pytest
 
 from countersign.api.names import OWN_WORK_PREFIX, RELEASED_PREFIX
-from countersign.cli.kubectl import KubectlError
+from countersign.cli.cluster.kubectl import KubectlError
 from countersign.features.undo.cli.read.claims import get_volume_name
 from countersign.features.undo.history.entry import CONNECT, CONTROLLERS, UNDO_FIELD_MANAGER
 from countersign.features.undo.history.kinds import CLAIMS

@@ -4,7 +4,7 @@ import asyncio
 from copy import deepcopy
 from datetime import timedelta
 
-from countersign.cli.kubectl import KubectlError
+from countersign.cli.cluster.kubectl import KubectlError
 from countersign.decision.request import Operation, Request
 from countersign.features.undo.cli.plan.objects import plan_undo
 from countersign.features.undo.cli.read.history import EVERYTHING

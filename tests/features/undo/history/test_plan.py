@@ -7,8 +7,8 @@ import json
 import pytest
 import yaml
 
-from countersign.cli.kubectl import KubectlError
-from countersign.cli.terminal import Terminal
+from countersign.cli.cluster.kubectl import KubectlError
+from countersign.cli.console.terminal import Terminal
 from countersign.features.undo.cli.changes import UNDO_VALUES, show_changes
 from countersign.features.undo.cli.filter_flags import add_history_filter_flags
 from countersign.features.undo.cli.plan.assess import UndoState, assess_changes

@@ -4,7 +4,7 @@ not.
 
 import pytest
 
-from countersign.cli.kubectl import KubectlError
+from countersign.cli.cluster.kubectl import KubectlError
 from countersign.features.undo.cli.plan.privileges import find_privileged_steps
 from countersign.features.undo.cli.plan.step import UndoAction, UndoStep
 from countersign.features.undo.cli.read.access import LiveAccess

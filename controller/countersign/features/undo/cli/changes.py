@@ -7,11 +7,17 @@ from difflib import unified_diff
 from typing import Final
 
 from countersign.cli.arguments import build_command_parser, build_kubectl
-from countersign.cli.kubectl import KubectlClient
-from countersign.cli.manifest_yaml import to_yaml
-from countersign.cli.output import add_output_flag, print_document
-from countersign.cli.printed_commands import format_command
-from countersign.cli.terminal import Terminal, style_bold, style_green, style_red, style_yellow
+from countersign.cli.cluster.kubectl import KubectlClient
+from countersign.cli.console.manifest_yaml import to_yaml
+from countersign.cli.console.output import add_output_flag, print_document
+from countersign.cli.console.printed_commands import format_command
+from countersign.cli.console.terminal import (
+    Terminal,
+    style_bold,
+    style_green,
+    style_red,
+    style_yellow,
+)
 from countersign.features.undo.cli.dialog import explain_permission_errors
 from countersign.features.undo.cli.filter_flags import add_history_filter_flags
 from countersign.features.undo.cli.history_health import (

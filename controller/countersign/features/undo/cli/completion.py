@@ -1,6 +1,6 @@
 """Shell completion for `undo` and `discard`."""
 
-from countersign.cli.kubectl import KubectlClient
+from countersign.cli.cluster.kubectl import KubectlClient
 from countersign.features.undo.cli.read.records import RecordKind, list_deletion_records
 
 

@@ -5,8 +5,8 @@ from datetime import datetime, timedelta
 from types import MappingProxyType
 from typing import NamedTuple
 
-from countersign.cli.kubectl import KubectlClient
-from countersign.cli.terminal import Terminal
+from countersign.cli.cluster.kubectl import KubectlClient
+from countersign.cli.console.terminal import Terminal
 from countersign.features.undo.cli.read.history_filter import is_name_of_object
 from countersign.features.undo.cli.read.history_reader import HistoryReader
 from countersign.features.undo.cli.read.records import DeletionRecord

@@ -9,9 +9,9 @@ from typing import Final
 
 from countersign.api import sentences
 from countersign.api.names import MANUAL
-from countersign.cli.kubectl import KubectlClient, KubectlError
-from countersign.cli.program_name import get_program_name
-from countersign.cli.terminal import Terminal, style_yellow
+from countersign.cli.cluster.kubectl import KubectlClient, KubectlError
+from countersign.cli.console.program_name import get_program_name
+from countersign.cli.console.terminal import Terminal, style_yellow
 from countersign.features.undo.cli.read.live import read_username
 from countersign.kube.errors import CountersignError
 

@@ -7,10 +7,10 @@ from typing import Final
 from countersign.api.advance_retention import read_advance_retention
 from countersign.api.names import ANNOTATION_DISCARD, LABEL_KEPT
 from countersign.cli.arguments import build_command_parser, build_kubectl, reject_empty_value
-from countersign.cli.confirmation import prompt_user
-from countersign.cli.kubectl import KubectlClient
-from countersign.cli.program_name import get_program_name
-from countersign.cli.terminal import Part, Terminal, style_bold, style_green, style_red
+from countersign.cli.cluster.kubectl import KubectlClient
+from countersign.cli.console.confirmation import prompt_user
+from countersign.cli.console.program_name import get_program_name
+from countersign.cli.console.terminal import Part, Terminal, style_bold, style_green, style_red
 from countersign.features.undo.cli.apply.records import annotate_record
 from countersign.features.undo.cli.dialog import (
     WaitTimeoutError,

@@ -4,9 +4,9 @@ from collections.abc import Sequence
 from functools import partial
 
 from countersign.api.history import DISCARD_OPTION
-from countersign.cli.confirmation import prompt_user
-from countersign.cli.kubectl import KubectlClient, KubectlError, run_concurrently
-from countersign.cli.terminal import Terminal, style_bold, style_green
+from countersign.cli.cluster.kubectl import KubectlClient, KubectlError, run_concurrently
+from countersign.cli.console.confirmation import prompt_user
+from countersign.cli.console.terminal import Terminal, style_bold, style_green
 from countersign.features.undo.cli.read.history import EVERYTHING, History, build_scope
 from countersign.features.undo.cli.read.history_filter import HistoryFilter
 from countersign.features.undo.cli.read.history_reader import HistoryReader

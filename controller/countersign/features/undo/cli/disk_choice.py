@@ -4,8 +4,8 @@ from collections.abc import Sequence
 from contextlib import suppress
 from datetime import datetime
 
-from countersign.cli.printed_commands import format_command
-from countersign.cli.terminal import NoTerminalError, Terminal
+from countersign.cli.console.printed_commands import format_command
+from countersign.cli.console.terminal import NoTerminalError, Terminal
 from countersign.features.undo.cli.read.claims import get_release_time
 from countersign.features.undo.cli.select.disks import Disk, check_has_own_record
 from countersign.kube.document import get_string

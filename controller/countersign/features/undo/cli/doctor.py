@@ -13,14 +13,14 @@ from countersign.api.names import MANUAL
 from countersign.api.status_types import ReportedBypass
 from countersign.api.types import DEFAULT_KEEP_DELETED, RecordDeletions
 from countersign.api.views import read_agent, read_environment
-from countersign.cli.commands.doctor_setup import (
+from countersign.cli.cluster.kubectl import KubectlError, list_if_allowed
+from countersign.cli.commands.doctor.setup import (
     MAX_NAMES_LISTED,
     ClusterObjects,
     Finding,
     FindingState,
 )
-from countersign.cli.kubectl import KubectlError, list_if_allowed
-from countersign.cli.printed_commands import format_kubectl
+from countersign.cli.console.printed_commands import format_kubectl
 from countersign.features.undo.cli.history_health import check_history_writable
 from countersign.features.undo.cli.read.history_reader import HistoryReader
 from countersign.features.undo.history.entry import ALWAYS

@@ -5,7 +5,7 @@ The functions raise CountersignError.
 
 from functools import partial
 
-from countersign.cli.terminal import style_yellow
+from countersign.cli.console.terminal import style_yellow
 from countersign.features.undo.cli.context import Context
 from countersign.features.undo.cli.disk_choice import choose_disk
 from countersign.features.undo.cli.read.cascades import read_cascades, select_executed_entries

@@ -6,8 +6,8 @@ from typing import Final
 from countersign.api.names import API_ROOT, DEFAULT_ENVIRONMENT
 from countersign.api.retention import HISTORY_WRITABLE
 from countersign.api.views import read_environment
-from countersign.cli.commands.doctor_setup import Finding, FindingState
-from countersign.cli.kubectl import KubectlClient, KubectlError
+from countersign.cli.cluster.kubectl import KubectlClient, KubectlError
+from countersign.cli.commands.doctor.setup import Finding, FindingState
 from countersign.features.undo.cli.read.history import History
 from countersign.features.undo.cli.read.history_store import HistoryStore
 from countersign.kube.document import JsonObject, get_name

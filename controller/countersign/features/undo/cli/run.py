@@ -15,10 +15,10 @@ from datetime import datetime
 from functools import partial
 from typing import Final
 
-from countersign.cli.kubectl import KubectlClient, run_concurrently
-from countersign.cli.open_access import print_open_access
-from countersign.cli.printed_commands import format_command
-from countersign.cli.terminal import Terminal, style_yellow
+from countersign.cli.cluster.kubectl import KubectlClient, run_concurrently
+from countersign.cli.console.open_access import print_open_access
+from countersign.cli.console.printed_commands import format_command
+from countersign.cli.console.terminal import Terminal, style_yellow
 from countersign.features.undo.cli.apply.applier import apply_plan
 from countersign.features.undo.cli.apply.foresight import skip_infeasible_steps
 from countersign.features.undo.cli.apply.journal import UndoJournal

@@ -8,7 +8,7 @@ from datetime import timedelta
 from typing import Final
 
 from countersign.cli.arguments import build_command_parser, build_kubectl, reject_empty_value
-from countersign.cli.terminal import Terminal
+from countersign.cli.console.terminal import Terminal
 from countersign.features.undo.cli.context import UndoOptions
 from countersign.features.undo.cli.dialog import explain_permission_errors
 from countersign.features.undo.cli.filter_flags import add_history_filter_flags
@@ -132,7 +132,7 @@ def undo_command(arguments: Sequence[str]) -> int:
                 CachingClient(cluster), terminal, now, list_all=options.list_all
             )
             return 0
-        from countersign.cli.suspended_agents import build_unsuspended_agent_warnings  # noqa: PLC0415  # Imported lazily for a fast start
+        from countersign.cli.commands.suspended_agents import build_unsuspended_agent_warnings  # noqa: PLC0415  # Imported lazily for a fast start
         from countersign.features.undo.cli.run import undo_changes  # noqa: PLC0415  # Likewise
 
         for hint in build_unsuspended_agent_warnings(cluster, choice.by) if choice.by else ():

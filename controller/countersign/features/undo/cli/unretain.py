@@ -13,9 +13,9 @@ from countersign.api.advance_retention import LABEL_VALUE
 from countersign.api.names import ANNOTATION_KEPT, LABEL_KEPT
 from countersign.api.retained_volumes import Volume, parse_volume
 from countersign.cli.arguments import build_command_parser, build_kubectl
-from countersign.cli.confirmation import require_confirmation
-from countersign.cli.kubectl import KubectlClient, KubectlError, list_objects
-from countersign.cli.terminal import Terminal, style_bold, style_red
+from countersign.cli.cluster.kubectl import KubectlClient, KubectlError, list_objects
+from countersign.cli.console.confirmation import require_confirmation
+from countersign.cli.console.terminal import Terminal, style_bold, style_red
 from countersign.features.undo.cli.dialog import explain_permission_errors
 from countersign.kube.document import get_name, get_string, get_uid, is_terminating
 

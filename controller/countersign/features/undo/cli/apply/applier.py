@@ -11,7 +11,7 @@ from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from typing import Final
 
-from countersign.cli.interrupts import EXIT_INTERRUPTED, on_interrupt
+from countersign.cli.console.interrupts import EXIT_INTERRUPTED, on_interrupt
 from countersign.features.undo.cli.apply.binding import delete_newer_claims, restore_claims
 from countersign.features.undo.cli.apply.journal import UndoJournal
 from countersign.features.undo.cli.apply.order import (

@@ -6,7 +6,7 @@ from datetime import timedelta
 from functools import cached_property, partial
 from typing import Final
 
-from countersign.cli.kubectl import KubectlClient, KubectlError, run_concurrently
+from countersign.cli.cluster.kubectl import KubectlClient, KubectlError, run_concurrently
 from countersign.features.undo.cli.plan.planner import Plan
 from countersign.features.undo.cli.plan.rewind import list_unreverted_fields
 from countersign.features.undo.cli.plan.step import UndoAction, UndoStep

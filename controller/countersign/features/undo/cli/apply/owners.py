@@ -7,8 +7,8 @@ object again.
 from collections.abc import Sequence
 from typing import Final
 
-from countersign.cli.kubectl import KubectlError
-from countersign.cli.terminal import style_yellow
+from countersign.cli.cluster.kubectl import KubectlError
+from countersign.cli.console.terminal import style_yellow
 from countersign.features.undo.cli.context import Context
 from countersign.features.undo.cli.plan.step import UndoStep
 from countersign.features.undo.cli.read.dependents import identify_owner, read_owner

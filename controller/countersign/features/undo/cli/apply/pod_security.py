@@ -1,6 +1,6 @@
 """Finds out whether Pod Security would deny the pods of a workload that it accepts."""
 
-from countersign.cli.kubectl import KubectlClient, KubectlError
+from countersign.cli.cluster.kubectl import KubectlClient, KubectlError
 from countersign.features.undo.cli.apply.documents import build_creation
 from countersign.features.undo.cli.apply.quotas import is_quota_denial
 from countersign.features.undo.cli.apply.requests import write_object

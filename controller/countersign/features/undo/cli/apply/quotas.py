@@ -5,7 +5,7 @@ from http import HTTPStatus
 from typing import Final
 
 from countersign.api.quantity import parse_quantity_bytes
-from countersign.cli.status import Status
+from countersign.cli.cluster.status import Status
 from countersign.kube.document import JsonObject, get_list, get_string
 
 # For example: `... is forbidden: exceeded quota: disks, requested: requests.storage=5Gi,

@@ -12,7 +12,7 @@ from countersign.api.names import (
     API_ROOT,
     UNDONE,
 )
-from countersign.cli.kubectl import KubectlClient, KubectlError
+from countersign.cli.cluster.kubectl import KubectlClient, KubectlError
 from countersign.features.undo.cli.context import Context
 from countersign.features.undo.cli.dialog import wait_until
 from countersign.features.undo.cli.read.live import get_object_or_empty

@@ -7,7 +7,7 @@ that the deletions take along is saved.
 from collections.abc import Sequence
 from contextlib import suppress
 
-from countersign.cli.kubectl import KubectlError, run_concurrently
+from countersign.cli.cluster.kubectl import KubectlError, run_concurrently
 from countersign.features.undo.cli.apply.documents import build_creation
 from countersign.features.undo.cli.apply.journal import UndoJournal
 from countersign.features.undo.cli.apply.owners import Owners

@@ -3,7 +3,7 @@
 from collections.abc import Callable
 from typing import Final
 
-from countersign.cli.kubectl import KubectlClient, KubectlError
+from countersign.cli.cluster.kubectl import KubectlClient, KubectlError
 from countersign.features.undo.cli.apply.services import give_up_taken_value
 from countersign.features.undo.cli.plan.step import UndoStep
 from countersign.features.undo.history.entry import UNDO_FIELD_MANAGER, ObjectLocation

@@ -4,7 +4,7 @@ import re
 from collections.abc import Iterator
 from typing import Final
 
-from countersign.cli.status import Status
+from countersign.cli.cluster.status import Status
 from countersign.kube.document import Json, JsonObject, copy_json, get_list, get_mapping, get_string
 
 _ADDRESS_FIELDS: Final = ("clusterIP", "clusterIPs", "ipFamilies", "ipFamilyPolicy")

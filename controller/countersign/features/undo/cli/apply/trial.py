@@ -10,7 +10,7 @@ from functools import partial
 from typing import NamedTuple
 
 from countersign.api.names import RBAC
-from countersign.cli.kubectl import KubectlError, run_concurrently
+from countersign.cli.cluster.kubectl import KubectlError, run_concurrently
 from countersign.features.undo.cli.apply.binding import check_other_claims
 from countersign.features.undo.cli.apply.documents import build_creation, build_update
 from countersign.features.undo.cli.apply.journal import UndoJournal

@@ -12,7 +12,7 @@ from collections.abc import Container, Iterable, Sequence
 from contextlib import suppress
 from typing import Final
 
-from countersign.cli.kubectl import KubectlClient, KubectlError
+from countersign.cli.cluster.kubectl import KubectlClient, KubectlError
 from countersign.features.undo.cli.apply.documents import build_creation
 from countersign.features.undo.cli.apply.order import Stage, find_stage
 from countersign.features.undo.cli.apply.requests import write_object

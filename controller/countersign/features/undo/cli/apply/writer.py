@@ -14,8 +14,8 @@ from itertools import count
 from typing import Final
 
 from countersign.api.names import RBAC
-from countersign.cli.kubectl import KubectlError, run_concurrently
-from countersign.cli.terminal import style_red, style_yellow
+from countersign.cli.cluster.kubectl import KubectlError, run_concurrently
+from countersign.cli.console.terminal import style_red, style_yellow
 from countersign.features.undo.cli.apply.documents import (
     build_creation,
     build_update,

@@ -7,7 +7,7 @@ objects return. So only the history's marks show whether a run has restored thos
 from collections.abc import Mapping, Sequence
 from typing import NamedTuple
 
-from countersign.cli.kubectl import KubectlClient, KubectlError
+from countersign.cli.cluster.kubectl import KubectlClient, KubectlError
 from countersign.features.undo.cli.listing.open_deletions import is_open, select_unrestored
 from countersign.features.undo.cli.listing.search import FoundAccidents
 from countersign.features.undo.cli.read.cascades import is_housekeeping

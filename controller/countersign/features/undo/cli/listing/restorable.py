@@ -11,8 +11,8 @@ from functools import partial
 from itertools import chain
 from typing import Final
 
-from countersign.cli.kubectl import KubectlClient, run_concurrently
-from countersign.cli.terminal import Terminal, style_yellow
+from countersign.cli.cluster.kubectl import KubectlClient, run_concurrently
+from countersign.cli.console.terminal import Terminal, style_yellow
 from countersign.features.undo.cli.context import Context, UndoOptions
 from countersign.features.undo.cli.listing.accidents import choose_accidents
 from countersign.features.undo.cli.listing.folding import Accident, fold_accidents

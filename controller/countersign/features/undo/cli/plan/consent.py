@@ -9,9 +9,9 @@ from datetime import datetime
 from typing import Final
 
 from countersign.api.names import ANNOTATION_CREATED_BY, PERSON_PREFIX
-from countersign.cli.confirmation import require_confirmation
-from countersign.cli.printed_commands import format_command, format_kubectl
-from countersign.cli.terminal import style_yellow
+from countersign.cli.console.confirmation import require_confirmation
+from countersign.cli.console.printed_commands import format_command, format_kubectl
+from countersign.cli.console.terminal import style_yellow
 from countersign.features.undo.cli.context import Context
 from countersign.features.undo.cli.plan.consent_facts import describe_privileged_steps
 from countersign.features.undo.cli.plan.grants import GrantChecker

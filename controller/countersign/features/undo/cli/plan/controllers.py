@@ -3,7 +3,7 @@
 from collections.abc import Sequence
 
 from countersign.api.finalizers import HARMLESS_FINALIZERS
-from countersign.cli.kubectl import KubectlClient
+from countersign.cli.cluster.kubectl import KubectlClient
 from countersign.features.undo.cli.add_ons import find_add_ons
 from countersign.features.undo.cli.plan.step import RECREATIONS, UndoStep
 from countersign.features.undo.cli.read.live import try_reading_live_objects

@@ -6,7 +6,7 @@ Of several default classes, Kubernetes uses the newest, and a restored class is 
 from collections.abc import Sequence
 from typing import Final
 
-from countersign.cli.kubectl import KubectlClient, KubectlError
+from countersign.cli.cluster.kubectl import KubectlClient, KubectlError
 from countersign.features.undo.cli.plan.notes import StepCause
 from countersign.features.undo.cli.plan.step import UndoAction, UndoStep
 from countersign.features.undo.cli.read.live import list_all_pages

@@ -11,8 +11,8 @@ from typing import Final
 
 from countersign.api.names import RBAC
 from countersign.api.types import SubjectKind
-from countersign.cli.agent_setup import AGENT_ROLE
-from countersign.cli.kubectl import KubectlError
+from countersign.cli.cluster.kubectl import KubectlError
+from countersign.cli.registering.agent_setup import AGENT_ROLE
 from countersign.decision.identify import (
     SERVICE_ACCOUNT_PREFIX,
     Agent,

@@ -4,7 +4,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from datetime import datetime, timedelta
 from typing import Final
 
-from countersign.cli.kubectl import KubectlClient
+from countersign.cli.cluster.kubectl import KubectlClient
 from countersign.features.undo.cli.plan.losses import deletes_its_claims
 from countersign.features.undo.cli.plan.notes import StepCause, StepNote
 from countersign.features.undo.cli.plan.step import UndoAction, UndoStep

@@ -7,7 +7,7 @@ from typing import Final
 
 from countersign.api.names import API_VERSION
 from countersign.cache.store import ClusterCache, parse_or_raise
-from countersign.cli.kubectl import KubectlClient, KubectlError, run_concurrently
+from countersign.cli.cluster.kubectl import KubectlClient, KubectlError, run_concurrently
 from countersign.decision.snapshot import Snapshot
 from countersign.features.undo.cli.read.live import list_all_pages
 from countersign.features.undo.history.entry import ObjectLocation

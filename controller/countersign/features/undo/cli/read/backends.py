@@ -2,7 +2,7 @@
 
 from typing import Final
 
-from countersign.cli.kubectl import KubectlClient, KubectlError
+from countersign.cli.cluster.kubectl import KubectlClient, KubectlError
 from countersign.features.undo.cli.read.live import list_all_pages
 from countersign.features.undo.history.entry import ObjectLocation
 from countersign.kube.document import get_list, get_mapping

@@ -4,8 +4,8 @@ from collections.abc import Iterable, Iterator
 from contextlib import suppress
 from typing import Final
 
-from countersign.cli.kubectl import KubectlClient, KubectlError
-from countersign.cli.printed_commands import format_kubectl
+from countersign.cli.cluster.kubectl import KubectlClient, KubectlError
+from countersign.cli.console.printed_commands import format_kubectl
 from countersign.features.undo.cli.read.claims import mounts_claim
 from countersign.features.undo.cli.read.live import list_all_pages
 from countersign.features.undo.history.entry import ObjectLocation

@@ -12,7 +12,7 @@ from math import ceil
 from typing import Any, Final
 from urllib.parse import urlencode
 
-from countersign.cli.kubectl import KubectlClient, KubectlError, run_concurrently
+from countersign.cli.cluster.kubectl import KubectlClient, KubectlError, run_concurrently
 from countersign.features.undo.cli.read.history_store import find_history_store
 from countersign.features.undo.cli.read.live import (
     LARGE_KINDS,

@@ -5,7 +5,7 @@ from collections.abc import Collection
 from typing import Final, NamedTuple
 
 from countersign.api.names import API_ROOT
-from countersign.cli.kubectl import KubectlClient, KubectlError
+from countersign.cli.cluster.kubectl import KubectlClient, KubectlError
 from countersign.features.undo.cli.read.live import get_object_or_empty, list_all_pages
 from countersign.features.undo.history.entry import DELETE, ObjectLocation
 from countersign.kube.document import get_string

@@ -4,7 +4,7 @@ from functools import partial
 from typing import NamedTuple
 
 from countersign.api.built_in_groups import BUILT_IN_GROUPS, is_metrics_group
-from countersign.cli.kubectl import KubectlClient, KubectlError, run_concurrently
+from countersign.cli.cluster.kubectl import KubectlClient, KubectlError, run_concurrently
 from countersign.features.undo.cli.read.live import get_object_or_empty
 from countersign.features.undo.cli.read.presence import Unreadable
 from countersign.features.undo.history.entry import ObjectLocation

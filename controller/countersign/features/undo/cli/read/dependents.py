@@ -3,7 +3,7 @@
 from collections.abc import Collection, Sequence
 from functools import cache, partial
 
-from countersign.cli.kubectl import KubectlClient, KubectlError, run_concurrently
+from countersign.cli.cluster.kubectl import KubectlClient, KubectlError, run_concurrently
 from countersign.features.undo.cli.read.kinds import ServedKinds
 from countersign.features.undo.cli.read.live import get_existing_objects, list_all_pages
 from countersign.features.undo.history.entry import ObjectLocation

@@ -11,7 +11,7 @@ from functools import cached_property
 from typing import Final
 
 from countersign.api.names import ANNOTATION_ENVIRONMENTS, LABEL_HISTORY
-from countersign.cli.kubectl import KubectlClient, KubectlError
+from countersign.cli.cluster.kubectl import KubectlClient, KubectlError
 from countersign.features.undo.cli.read.history import (
     History,
     HistoryScope,

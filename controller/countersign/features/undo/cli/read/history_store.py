@@ -4,7 +4,7 @@ from typing import Final, NamedTuple
 
 from countersign.api.history import NAME, get_history_namespace
 from countersign.api.names import ANNOTATION_COVERAGE, ANNOTATION_EXEMPT_FINALIZERS, LABEL_HISTORY
-from countersign.cli.kubectl import KubectlClient
+from countersign.cli.cluster.kubectl import KubectlClient
 from countersign.features.undo.cli.read.live import get_object_or_empty
 from countersign.kube.document import get_string
 from countersign.kube.owner import get_operator_namespace

@@ -7,7 +7,7 @@ from functools import cache, partial
 from typing import Final
 
 from countersign.api.built_in_groups import is_metrics_group
-from countersign.cli.kubectl import KubectlClient, KubectlError, run_concurrently
+from countersign.cli.cluster.kubectl import KubectlClient, KubectlError, run_concurrently
 from countersign.features.undo.history.entry import ObjectLocation
 from countersign.features.undo.history.kind_names import BUILT_IN_KINDS, guess_resource
 from countersign.features.undo.history.kinds import would_creation_start_backup_or_job

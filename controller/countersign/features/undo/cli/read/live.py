@@ -7,7 +7,7 @@ from typing import Final
 from urllib.parse import urlencode
 
 from countersign.api.names import LABEL_KEPT
-from countersign.cli.kubectl import KubectlClient, KubectlError, run_concurrently
+from countersign.cli.cluster.kubectl import KubectlClient, KubectlError, run_concurrently
 from countersign.features.undo.cli.read.kinds import ServedKinds
 from countersign.features.undo.cli.read.presence import (
     Absent,

@@ -8,7 +8,7 @@ from functools import cache, partial
 from typing import Final
 
 from countersign.api.built_in_groups import BUILT_IN_GROUPS
-from countersign.cli.kubectl import KubectlClient, KubectlError, run_concurrently
+from countersign.cli.cluster.kubectl import KubectlClient, KubectlError, run_concurrently
 from countersign.decision.identify import get_service_account_namespace
 from countersign.features.undo.cli.read.live import list_all_pages
 from countersign.features.undo.cli.read.presence import Unreadable

@@ -10,9 +10,9 @@ from itertools import chain
 from typing import NamedTuple
 
 from countersign.api.names import LABEL_KEPT
-from countersign.cli.kubectl import KubectlClient, KubectlError, run_concurrently
-from countersign.cli.remedies import NOT_INSTALLED
-from countersign.cli.terminal import Terminal, style_yellow
+from countersign.cli.cluster.kubectl import KubectlClient, KubectlError, run_concurrently
+from countersign.cli.cluster.remedies import NOT_INSTALLED
+from countersign.cli.console.terminal import Terminal, style_yellow
 from countersign.features.undo.cli.read.live import (
     get_existing_objects,
     get_object_or_empty,

@@ -13,7 +13,7 @@ from functools import cached_property, partial
 from typing import Final, NamedTuple
 
 from countersign.api.built_in_groups import BUILT_IN_GROUPS
-from countersign.cli.kubectl import KubectlClient, KubectlError, run_concurrently
+from countersign.cli.cluster.kubectl import KubectlClient, KubectlError, run_concurrently
 from countersign.features.undo.cli.read.custom_kinds import CustomKind, list_custom_kinds
 from countersign.features.undo.cli.read.kinds import ServedKinds
 from countersign.features.undo.cli.read.live import list_all_pages, try_reading_live_objects

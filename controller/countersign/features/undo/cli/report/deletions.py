@@ -6,8 +6,8 @@ from datetime import datetime
 from typing import Final, NamedTuple
 
 from countersign.api.quantity import parse_quantity_bytes
-from countersign.cli.printed_commands import format_command
-from countersign.cli.terminal import Terminal
+from countersign.cli.console.printed_commands import format_command
+from countersign.cli.console.terminal import Terminal
 from countersign.features.undo.cli.read.claims import get_release_time
 from countersign.features.undo.cli.read.records import DeletionRecord, RecordedVolume
 from countersign.features.undo.history.entry import HistoryEntry, ObjectLocation

@@ -6,7 +6,7 @@ from datetime import timedelta
 from itertools import groupby
 from typing import Final
 
-from countersign.cli.terminal import Terminal, style_green, style_yellow
+from countersign.cli.console.terminal import Terminal, style_green, style_yellow
 from countersign.features.undo.cli.dialog import drop_impersonation
 from countersign.features.undo.cli.plan.notes import Rerun, needs_administrator
 from countersign.features.undo.cli.plan.planner import Plan

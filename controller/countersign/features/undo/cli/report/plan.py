@@ -6,7 +6,7 @@ from collections.abc import Iterator, Mapping, Sequence
 from datetime import datetime
 from typing import Final, NamedTuple
 
-from countersign.cli.terminal import Part, Terminal, style_bold, style_red, style_yellow
+from countersign.cli.console.terminal import Part, Terminal, style_bold, style_red, style_yellow
 from countersign.features.undo.cli.plan.notes import StepCause
 from countersign.features.undo.cli.plan.outages import Outages
 from countersign.features.undo.cli.plan.planner import Plan

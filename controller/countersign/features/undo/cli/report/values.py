@@ -4,7 +4,7 @@ import re
 from collections.abc import Sequence
 from typing import Final
 
-from countersign.cli.printed_commands import format_command
+from countersign.cli.console.printed_commands import format_command
 from countersign.features.undo.cli.plan.step import UndoAction, UndoStep
 from countersign.features.undo.history.fields import diff_fields, format_field_path
 

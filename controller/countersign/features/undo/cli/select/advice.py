@@ -11,7 +11,7 @@ from collections.abc import Sequence
 from difflib import SequenceMatcher
 from typing import Final
 
-from countersign.cli.printed_commands import format_command
+from countersign.cli.console.printed_commands import format_command
 from countersign.features.undo.cli.read.cascades import is_housekeeping
 from countersign.features.undo.cli.read.history import EVERYTHING, History, build_scope
 from countersign.features.undo.cli.read.history_filter import HistoryFilter

@@ -9,7 +9,7 @@ The functions raise CountersignError.
 from collections.abc import Sequence
 from typing import Final
 
-from countersign.cli.printed_commands import format_command
+from countersign.cli.console.printed_commands import format_command
 from countersign.features.undo.cli.context import Context
 from countersign.features.undo.cli.read.cascades import (
     is_housekeeping,

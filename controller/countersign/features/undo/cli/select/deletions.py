@@ -6,7 +6,7 @@ The functions raise CountersignError.
 from collections.abc import Iterable, Mapping, Sequence
 
 from countersign.api.deletion_triggers import MEMBERS
-from countersign.cli.kubectl import KubectlClient, KubectlError
+from countersign.cli.cluster.kubectl import KubectlClient, KubectlError
 from countersign.features.undo.cli.read.history import (
     History,
     HistoryScope,

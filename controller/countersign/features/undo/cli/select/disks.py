@@ -10,7 +10,7 @@ from collections.abc import Callable, Collection, Mapping, Sequence
 from datetime import datetime, timedelta
 from typing import Final, NamedTuple
 
-from countersign.cli.printed_commands import format_command
+from countersign.cli.console.printed_commands import format_command
 from countersign.features.undo.cli.read.claims import is_bound
 from countersign.features.undo.cli.read.records import DeletionRecord, RecordKind
 from countersign.kube.document import JsonObject, get_name, get_owner_uids, get_string

@@ -5,7 +5,7 @@ from collections.abc import Mapping, Sequence
 from types import MappingProxyType
 from typing import NamedTuple
 
-from countersign.cli.kubectl import KubectlClient, KubectlError
+from countersign.cli.cluster.kubectl import KubectlClient, KubectlError
 from countersign.features.undo.cli.read.cascades import list_namesakes
 from countersign.features.undo.cli.read.change_requests import read_requested_deletion
 from countersign.features.undo.cli.read.entries_by_name import EntriesByName

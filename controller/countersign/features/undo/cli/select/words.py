@@ -5,7 +5,7 @@ The spelling cannot decide it: a Role may be called `Admin`, and a Secret `docs.
 
 from functools import cached_property
 
-from countersign.cli.kubectl import KubectlClient
+from countersign.cli.cluster.kubectl import KubectlClient
 from countersign.features.undo.cli.read.history_filter import HistoryFilter
 from countersign.features.undo.cli.read.history_reader import HistoryReader
 from countersign.features.undo.cli.select.scope import read_history_of_names

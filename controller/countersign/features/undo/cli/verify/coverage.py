@@ -7,7 +7,7 @@ from datetime import datetime, timedelta
 from functools import partial
 from typing import Final, NamedTuple
 
-from countersign.cli.kubectl import KubectlError
+from countersign.cli.cluster.kubectl import KubectlError
 from countersign.features.undo.cli.context import Context
 from countersign.features.undo.cli.plan.notes import Rerun, StepCause
 from countersign.features.undo.cli.plan.planner import Plan

@@ -12,7 +12,7 @@ from typing import Final
 
 from countersign.api.data_owners import GITOPS_KINDS, deletes_data_with_object
 from countersign.api.types import GroupResource
-from countersign.cli.printed_commands import format_command
+from countersign.cli.console.printed_commands import format_command
 from countersign.features.undo.cli.context import Context
 from countersign.features.undo.cli.plan.absent import read_latest_revisions
 from countersign.features.undo.cli.plan.notes import READ_AGAIN, Rerun

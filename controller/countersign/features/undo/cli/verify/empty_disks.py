@@ -8,7 +8,7 @@ from collections import defaultdict
 from collections.abc import Iterator, Sequence
 from typing import Final, NamedTuple
 
-from countersign.cli.printed_commands import format_command
+from countersign.cli.console.printed_commands import format_command
 from countersign.features.undo.cli.context import Context
 from countersign.features.undo.cli.plan.absent import UnmetNeeds
 from countersign.features.undo.cli.plan.needs import Need, Relation, get_resulting_object

@@ -5,8 +5,8 @@ from collections.abc import Iterator, Sequence
 from countersign.api.data_owners import GITOPS_KINDS, describe_data_deleted_with_object
 from countersign.api.names import MANUAL
 from countersign.api.types import GroupResource
-from countersign.cli.kubectl import KubectlClient
-from countersign.cli.printed_commands import format_command
+from countersign.cli.cluster.kubectl import KubectlClient
+from countersign.cli.console.printed_commands import format_command
 from countersign.decision.undo_window import UNRETAINABLE_KINDS
 from countersign.features.undo.cli.plan.contents import (
     find_claims_without_entries,

@@ -5,7 +5,7 @@ from collections.abc import Iterator, Sequence
 from datetime import timedelta
 from typing import Final
 
-from countersign.cli.printed_commands import format_command
+from countersign.cli.console.printed_commands import format_command
 from countersign.features.undo.cli.context import Context
 from countersign.features.undo.cli.plan.absent import find_unmet_needs
 from countersign.features.undo.cli.plan.planner import Plan

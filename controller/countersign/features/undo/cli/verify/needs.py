@@ -5,7 +5,7 @@ from collections import defaultdict
 from collections.abc import Iterator, Sequence
 from typing import Final
 
-from countersign.cli.printed_commands import format_command
+from countersign.cli.console.printed_commands import format_command
 from countersign.features.undo.cli.context import Context
 from countersign.features.undo.cli.plan.absent import UnmetNeeds, check_needs, find_unmet_needs
 from countersign.features.undo.cli.plan.helm_storage import LIMITS

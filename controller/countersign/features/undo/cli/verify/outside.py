@@ -5,8 +5,8 @@ from collections.abc import Iterator, Sequence
 from typing import Final
 
 from countersign.api.names import MANUAL
-from countersign.cli.kubectl import KubectlClient
-from countersign.cli.printed_commands import format_command, format_kubectl
+from countersign.cli.cluster.kubectl import KubectlClient
+from countersign.cli.console.printed_commands import format_command, format_kubectl
 from countersign.features.undo.cli.context import Context
 from countersign.features.undo.cli.plan.callbacks import Callback, list_callbacks
 from countersign.features.undo.cli.plan.needs import get_resulting_object

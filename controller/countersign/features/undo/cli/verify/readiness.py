@@ -10,8 +10,8 @@ from datetime import timedelta
 from functools import partial
 from typing import Final, NamedTuple
 
-from countersign.cli.kubectl import KubectlClient, KubectlError, run_concurrently
-from countersign.cli.printed_commands import format_kubectl
+from countersign.cli.cluster.kubectl import KubectlClient, KubectlError, run_concurrently
+from countersign.cli.console.printed_commands import format_kubectl
 from countersign.features.undo.cli.context import Context
 from countersign.features.undo.cli.plan.needs import list_needs
 from countersign.features.undo.cli.plan.notes import Rerun

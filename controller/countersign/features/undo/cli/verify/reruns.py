@@ -6,7 +6,7 @@ It has no flag that answers a question, so it shows its plan and asks again.
 from collections.abc import Sequence
 from datetime import datetime
 
-from countersign.cli.printed_commands import format_command
+from countersign.cli.console.printed_commands import format_command
 from countersign.features.undo.cli.context import Context, UndoOptions
 from countersign.features.undo.cli.plan.notes import Rerun, StepCause
 from countersign.features.undo.cli.plan.objects import plan_undo_step

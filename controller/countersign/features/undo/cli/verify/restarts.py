@@ -6,8 +6,8 @@ from functools import partial
 from itertools import product
 from typing import Final
 
-from countersign.cli.kubectl import KubectlClient, KubectlError, run_concurrently
-from countersign.cli.printed_commands import format_kubectl
+from countersign.cli.cluster.kubectl import KubectlClient, KubectlError, run_concurrently
+from countersign.cli.console.printed_commands import format_kubectl
 from countersign.features.undo.cli.plan.step import UndoAction, UndoStep
 from countersign.features.undo.cli.read.claims import get_pod_spec
 from countersign.features.undo.cli.read.live import list_all_pages

@@ -9,7 +9,7 @@ and up to date.
 from collections.abc import Mapping, Sequence
 from typing import Final
 
-from countersign.cli.printed_commands import format_kubectl
+from countersign.cli.console.printed_commands import format_kubectl
 from countersign.kube.document import (
     JsonObject,
     get_list,

@@ -8,7 +8,7 @@ import time
 from collections.abc import Collection, Sequence
 from typing import Final
 
-from countersign.cli.kubectl import KubectlClient, KubectlError
+from countersign.cli.cluster.kubectl import KubectlClient, KubectlError
 from countersign.features.undo.cli.add_ons import find_add_ons
 from countersign.features.undo.cli.context import Context
 from countersign.features.undo.cli.plan.notes import StepCause

@@ -6,7 +6,7 @@ If the new plan still has something to write, the step has not worked.
 from collections.abc import Iterator, Mapping, Sequence
 from typing import NamedTuple
 
-from countersign.cli.kubectl import KubectlClient
+from countersign.cli.cluster.kubectl import KubectlClient
 from countersign.features.undo.cli.context import Context
 from countersign.features.undo.cli.plan.autoscalers import (
     differs_only_in_replicas,

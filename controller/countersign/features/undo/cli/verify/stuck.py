@@ -4,7 +4,7 @@ from collections.abc import Collection, Iterator, Mapping, Sequence
 from typing import Final
 
 from countersign.api.names import MANUAL
-from countersign.cli.kubectl import KubectlClient, KubectlError
+from countersign.cli.cluster.kubectl import KubectlClient, KubectlError
 from countersign.features.undo.cli.context import Context
 from countersign.features.undo.cli.plan.notes import Rerun
 from countersign.features.undo.cli.read.blockers import explain_blocked_deletions

@@ -5,7 +5,7 @@ from collections.abc import Collection, Iterator, Sequence
 from countersign.api.names import API_ROOT, MANUAL
 from countersign.api.types import ProtectedEnvironment
 from countersign.api.v1alpha1 import parse_agent_identity, parse_environment
-from countersign.cli.kubectl import KubectlClient, KubectlError
+from countersign.cli.cluster.kubectl import KubectlClient, KubectlError
 from countersign.decision.identify import ActorDirectory, Agent
 from countersign.features.undo.cli.context import Context
 from countersign.features.undo.cli.plan.grants import build_user

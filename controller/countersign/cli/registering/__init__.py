@@ -1,0 +1,12 @@
+"""Builds, checks and applies the manifests of `add`, `protect` and `remove`.
+
+1. Read the input: a reviewer's keys (`public_keys.py`, `saved_keys.py`), or a list of usernames
+   (`people_file.py`).
+2. Build the manifests. `agent_setup.py` builds an agent's, `resource_names.py` derives the objects'
+   names, and `sponsors.py` keeps a sponsor from ever approving for their own agent.
+3. Check for mistakes, in `accounts.py`, `ci_users.py`, `existing_account.py`, `read_access.py` and
+   `write_access_gaps.py`.
+4. `apply.py` shows the manifests, asks, and applies them.
+
+`removal.py` plans the reverse.
+"""

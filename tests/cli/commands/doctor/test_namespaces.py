@@ -1,0 +1,74 @@
+import pytest
+
+from countersign.api.views import read_agent
+from countersign.cli.cluster.access import fetch_rbac
+from countersign.cli.commands.doctor.namespaces import (
+    check_agents_watch_their_namespaces,
+    check_pod_security,
+)
+from countersign.cli.commands.doctor.setup import ClusterObjects, FindingState
+from countersign.cli.registering.agent_setup import build_agent_manifests
+from tests.cli.commands._team import build_role
+from tests.support.fake_kubectl import FakeKubectl
+from tests.support.objects import NOW
+
+ADD = "kubectl countersign add agent kiro"
+
+
+@pytest.mark.parametrize(
+    ("watched", "commands"),
+    [
+        (["other"], [f"{ADD} -n shop -n web --sponsor alice"]),
+        (["shop"], [f"{ADD} -n web --sponsor alice"]),
+        (["shop", "web"], []),
+        ([], []),  # A rule without names covers all namespaces.
+    ],
+)
+def test_doctor_names_the_command_for_namespaces_that_an_agent_may_not_watch(watched, commands):
+    objects = build_agent_manifests("kiro", ["alice"], allowed_namespaces=["shop", "web"])
+    [role] = [each for each in objects if each["kind"] == "ClusterRole"]
+    role["rules"] = [role["rules"][0] | {"resourceNames": watched}]
+
+    findings = check_agents_watch_their_namespaces(
+        [read_agent(objects[1])], fetch_rbac(FakeKubectl(*objects))
+    )
+
+    assert [line for each in findings for line in each.details] == commands
+
+
+POD_SECURITY = {
+    "countersign": {},
+    "shop": {},
+    "web": {},
+    "open": {"pod-security.kubernetes.io/enforce": "privileged"},
+    "warned": {"pod-security.kubernetes.io/warn": "restricted"},
+    "base": {"pod-security.kubernetes.io/enforce": "baseline"},
+    "strict": {"pod-security.kubernetes.io/enforce": "restricted"},
+}
+
+
+@pytest.mark.parametrize(
+    ("verb", "bound_in", "named"),
+    [
+        ("create", ["shop", "base"], "shop"),
+        ("*", ["open", "warned"], "open, warned"),
+        ("create", [], "open, shop, warned and 1 more"),
+        ("create", ["base", "strict", "countersign"], ""),
+        ("get", [], ""),
+    ],
+)
+def test_doctor_warns_once_where_agents_create_pods_without_pod_security(verb, bound_in, named):
+    kiro = build_agent_manifests("kiro", ["alice"], allowed_namespaces=bound_in)
+    bot = build_agent_manifests("bot", ["alice"], allowed_namespaces=bound_in)
+    cluster = FakeKubectl(*kiro, *bot, build_role("countersign-agent", verb, "pods"))
+    namespaces = [
+        {"metadata": {"name": name, "labels": labels}} for name, labels in POD_SECURITY.items()
+    ]
+    objects = ClusterObjects("countersign", [], [kiro[1], bot[1]], namespaces, [], cluster, NOW)
+
+    findings = list(check_pod_security(objects, fetch_rbac(cluster)))
+
+    assert len(findings) == (1 if named else 0)
+    for finding in findings:
+        assert f"restricted: {named}. " in finding.message
+        assert (finding.state, finding.bypass) == (FindingState.CHECK, False)

@@ -1,0 +1,67 @@
+"""Terminal output, and how untrusted text is kept from controlling the terminal."""
+
+import io
+
+import pytest
+
+from countersign.cli.console.terminal import NoTerminalError, Terminal, style_bold
+from countersign.presentation.printable import sanitize_for_display
+
+
+@pytest.mark.parametrize(
+    "hostile",
+    ["\x1b[2Kgone", "\x9b31m", "a\rb", "\u202eevil", "a\u200bb", "\x07", "\x1b]8;;http://evil\x07"],
+)
+def test_control_characters_in_untrusted_text_are_made_printable(hostile):
+    shown = sanitize_for_display(hostile)
+    assert shown != hostile
+    assert shown.isprintable()
+
+
+def test_non_ascii_letters_and_emoji_are_printed_unchanged():
+    assert sanitize_for_display("Grüße, 世界 🙂\nZeile") == "Grüße, 世界 🙂\nZeile"
+
+
+def test_table_columns_fit_their_widest_cell():
+    out = io.StringIO()
+    Terminal(out).print_table(("NAME", "X"), [("a-long-name", "1"), ("b", style_bold("2"))])
+    assert out.getvalue() == "NAME          X\na-long-name   1\nb             2\n"
+    Terminal(out).print_table(("ASKED BY",), [("mallory\nbob",)])
+    assert out.getvalue().endswith("ASKED BY\nmallory bob\n")
+
+
+def test_wrapped_values_stay_aligned_beside_their_labels(monkeypatch):
+    monkeypatch.setenv("COLUMNS", "30")
+    out = io.StringIO()
+    out.isatty = lambda: True
+    monkeypatch.setenv("NO_COLOR", "1")
+    Terminal(out).print_titled_rows(
+        [("One", ["some words that are too long"]), ("None", []), ("Three", ["a\nb", "c"])]
+    )
+    assert (
+        out.getvalue() == "One     some words that are\n        too long\nThree   a b\n        c\n"
+    )
+
+
+def test_prompt_without_a_terminal_raises_an_error():
+    with pytest.raises(NoTerminalError, match="Run it in one"):
+        Terminal(io.StringIO()).prompt("Sure? ")
+
+
+@pytest.mark.parametrize("page", ["ascii", "cp437", "cp932", "cp1251", "cp1252"])
+def test_character_missing_from_the_output_encoding_is_replaced(page):
+    """This happens on Windows when our output goes through a pipe."""
+    written = io.BytesIO()
+    out = io.TextIOWrapper(written, page, newline="")
+    Terminal(out).print_table(("REASON", "X"), [("backup ✓🚀", "1")])
+    out.flush()
+    assert written.getvalue().decode(page) == "REASON      X\nbackup ??   1\n"
+
+
+def test_invalid_utf_8_input_is_replaced_instead_of_raising(monkeypatch):
+    """Backspace in a terminal may erase only one byte of a two-byte character."""
+    typed = io.TextIOWrapper(io.BytesIO(b"it is l\xc3ive\n"), "utf-8")
+    out = io.StringIO()
+    for stream in (typed, out):
+        monkeypatch.setattr(stream, "isatty", lambda: True, raising=False)
+    assert Terminal(out, typed).prompt("Why? ") == "it is l\N{REPLACEMENT CHARACTER}ive"
