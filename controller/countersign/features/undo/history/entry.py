@@ -129,6 +129,14 @@ class ObjectLocation(NamedTuple):
         return sanitize_line(f"{kind} {self.namespaced_name}")
 
     @property
+    def is_namespace(self) -> bool:
+        return self.qualified_resource == "namespaces"
+
+    @property
+    def is_secret(self) -> bool:
+        return self.qualified_resource == "secrets"
+
+    @property
     def effective_namespace(self) -> str:
         """The object's namespace, or its own name if it is a Namespace."""
         return self.name if self.qualified_resource == "namespaces" else self.namespace
@@ -215,6 +223,21 @@ class HistoryEntry(NamedTuple):
         if self.username in CONTROLLERS:
             return ""
         return self.username
+
+    @property
+    def is_by_kubernetes(self) -> bool:
+        """Whether a built-in controller made the change, or admission never saw who did."""
+        return not self.author
+
+    @property
+    def is_original_request(self) -> bool:
+        """Whether a user asked for the change, as opposed to Kubernetes or a run of `undo`."""
+        return not self.is_by_kubernetes and not self.undo_run
+
+    @property
+    def proves_namespace_is_recorded(self) -> bool:
+        """Whether the entry shows that its namespace had `recordDeletions: Always` at the time."""
+        return self.always and not (self.is_beside_approval or self.is_cluster_copy)
 
     @property
     def body_key(self) -> str:

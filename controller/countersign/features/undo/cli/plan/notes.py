@@ -45,7 +45,7 @@ READ_AGAIN: Final = "Once the API server answers, run:"
 
 
 @unique
-class StepCause(Enum):
+class NoteReason(Enum):
     """Each value is the template of a sentence, what the user can do, and the command for that.
 
     Objects are reported together if their sentences are the same up to the colon. A cause that
@@ -345,12 +345,19 @@ class StepCause(Enum):
         return StepNote(self, details)
 
 
+StepCause = NoteReason
+
+
 class StepNote(NamedTuple):
-    cause: StepCause
+    reason: NoteReason
     details: tuple[Detail, ...]
 
+    @property
+    def cause(self) -> NoteReason:
+        return self.reason
+
     def describe(self, names: ObjectNames) -> str:
-        return self.cause.template.format(*(_format_detail(part, names) for part in self.details))
+        return self.reason.template.format(*(_format_detail(part, names) for part in self.details))
 
     def summarize(self, names: ObjectNames) -> str:
         """Returns the sentence up to its colon, which leaves out the details."""

@@ -12,7 +12,7 @@ from collections.abc import Sequence
 from enum import Enum, auto
 from typing import Final, NamedTuple
 
-from countersign.features.undo.cli.plan.notes import StepCause, StepNote
+from countersign.features.undo.cli.plan.notes import NoteReason, StepNote
 from countersign.features.undo.cli.read.object_names import ObjectNames
 from countersign.features.undo.cli.read.presence import Unreadable, is_server_error
 from countersign.features.undo.history.entry import DELETE, ObjectLocation
@@ -159,13 +159,20 @@ class UndoStep(NamedTuple):
         return self.recreates or self.deletions[-1].undone
 
     @property
-    def causes(self) -> set[StepCause]:
-        return {each.cause for each in (*self.notes, *self.obstacles)}
+    def note_reasons(self) -> set[NoteReason]:
+        """The reasons of its notes and of its obstacles."""
+        return {note.reason for note in (*self.notes, *self.obstacles)}
+
+    @property
+    def causes(self) -> set[NoteReason]:
+        return self.note_reasons
 
     @property
     def fields(self) -> Sequence[str]:
         """The names of the fields that it reverts or replaces."""
-        return next((note.details[0] for note in self.notes if note.cause is StepCause.FIELDS), ())
+        return next(
+            (note.details[0] for note in self.notes if note.reason is NoteReason.FIELDS), ()
+        )
 
     def take(self, action: UndoAction, *notes: StepNote) -> "UndoStep":
         """Returns the step with this action and these notes. It keeps its obstacles."""

@@ -26,4 +26,4 @@ def warn_of_unclear_answers(options: UndoOptions, plan: Plan) -> Iterator[UndoFi
                 f"Warning: --allow {value!a} answers for {len(names)} objects: {listed}. "
                 f"To answer for only one, use {ALLOW_ONE}."
             )
-        yield UndoFinding(subject="", cause=FindingCause.UNCLEAR_ANSWER, description=description)
+        yield UndoFinding(subject="", reason=FindingCause.UNCLEAR_ANSWER, description=description)

@@ -73,7 +73,10 @@ def warn_of_reverted_values(steps: Sequence[UndoStep], names: ObjectNames) -> It
             "A controller may already have deleted data because of the reverted change."
         )
         yield UndoFinding(
-            subject=subject, cause=FindingCause.ONLY_VALUES, description=description, remedy=_REMEDY
+            subject=subject,
+            reason=FindingCause.ONLY_VALUES,
+            description=description,
+            remedy=_REMEDY,
         )
 
 

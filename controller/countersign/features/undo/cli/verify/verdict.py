@@ -13,7 +13,7 @@ from countersign.features.undo.cli.plan.notes import Rerun, StepCause
 from countersign.features.undo.history.entry import ObjectLocation
 
 
-class FindingCause(Enum):
+class FindingReason(Enum):
     # A step (steps.py)
     NOT_UNDONE = auto()
     STUCK = auto()
@@ -64,13 +64,14 @@ class FindingCause(Enum):
     NOT_READY = auto()
 
 
+FindingCause = FindingReason
 NEED_CAUSES: Final = (FindingCause.NEED_ABSENT, FindingCause.ABSENT_FROM_RELEASE)
 
 
 class UndoFinding(NamedTuple):
     subject: str
     """The object that it concerns. It is empty if the finding concerns the whole run."""
-    cause: FindingCause
+    reason: FindingReason
     description: str
     remedy: str = ""
     is_failure: bool = False
@@ -83,6 +84,10 @@ class UndoFinding(NamedTuple):
     """What is particular to that step."""
     arguments: tuple[str, ...] = ()
     """The names that `Rerun.BY_NAME` and `Rerun.EXCEPT` put into the command."""
+
+    @property
+    def cause(self) -> FindingReason:
+        return self.reason
 
     @property
     def is_next(self) -> bool:
