@@ -19,7 +19,10 @@ _OMITTED_LINE: Final = re.compile(r"\+[0-9]{1,9}")
 
 
 class Dependent(NamedTuple):
-    """It has the fields of `Target`, whose module is too slow for the plugin to import."""
+    """An object that is deleted together with its owner.
+
+    It has the fields of `Target`, whose module is too slow for the plugin to import.
+    """
 
     group: str
     version: str
@@ -55,7 +58,9 @@ def render_dependents(dependents: Dependents) -> str:
 
 
 def parse_dependents(annotations: Mapping[str, str]) -> Dependents | None:
-    """None if the change request lacks the annotation, as when it predates lists of dependents.
+    """Returns the dependents that a change request's annotation lists, or None without one.
+
+    A change request has no such annotation if it predates lists of dependents.
 
     An unreadable line is skipped, so the approval does not cover its object.
     """

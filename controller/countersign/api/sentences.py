@@ -244,7 +244,7 @@ def parse_agent_bypass_message(message: str) -> ReportedBypass:
 
 
 def render_suspension_enforced_message(description: str) -> str:
-    """`description`: from api/suspension.py."""
+    """Says that a suspension is in force. `description` comes from api/suspension.py."""
     return f"Suspended {description}. The API server denies its writes."
 
 

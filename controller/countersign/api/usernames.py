@@ -24,6 +24,9 @@ def casefold_username(username: str) -> str:
 
 
 def omit_short_names(names: Sequence[str]) -> list[str]:
-    """For display: leave out `alice` beside `alice@example.com`, which would look like two people."""
+    """Returns the names to display, without `alice` beside `alice@example.com`.
+
+    Those two would look like two people.
+    """
     short = {name.partition("@")[0] for name in names if "@" in name}
     return [name for name in names if name not in short]

@@ -171,7 +171,10 @@ class SelfTest:
     """The agent's deletion must be denied within this many seconds."""
 
     async def run(self) -> SelfTestResult:
-        """Raises ApiError if an object cannot be created or read, after deleting the others."""
+        """Tests that an agent's deletion of a namespace requires approval.
+
+        Raises ApiError if an object cannot be created or read, after deleting the others.
+        """
         try:
             default = parse_environment(
                 await self.api.get(f"{API_ROOT}/protectedenvironments/{DEFAULT_ENVIRONMENT}")

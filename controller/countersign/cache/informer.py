@@ -118,7 +118,10 @@ class Informer:
         """The current watch error of each collection, by API path."""
 
     def add_listener(self, path: str, listener: Listener, *, metadata: bool = False) -> None:
-        """If all listeners of a path set `metadata`, only the objects' metadata is fetched."""
+        """Passes the events of the collection at `path` to the listener.
+
+        If all listeners of a path set `metadata`, only the objects' metadata is fetched.
+        """
         self._listeners[path].append(listener)
         if not metadata:
             self._needed_whole.add(path)
@@ -405,7 +408,7 @@ class WatchedState:
             )
 
     def snapshot(self) -> Snapshot:
-        """Raises CannotDecideError."""
+        """Returns the cached state of the cluster. Raises CannotDecideError."""
         self._watches.check(self._paths)
         return self._store.snapshot()
 

@@ -103,7 +103,10 @@ class ApiLiveReader(ApiTargetReader):
         self._clock_ahead = clock_ahead
 
     async def read_live(self, query: LiveReadQuery, *, timeout: float) -> LiveReadResult:
-        """Raises CannotDecideError if the live read fails, or if the clocks differ too much."""
+        """Reads from the API server what the query asks for.
+
+        Raises CannotDecideError if the live read fails, or if the clocks differ too much.
+        """
         # We do not use `except*`: Python 3.11.2 in Debian 12 wraps an exception that is raised
         # there in a group (cpython issue 103590).
         try:

@@ -13,7 +13,10 @@ from countersign.kube.errors import CannotDecideError
 
 
 class SharedLiveReads:
-    """For each query, at most one read runs, and one waits for it to end."""
+    """Lets concurrent requests with the same query share one live read.
+
+    For each query, at most one read runs, and one waits for it to end.
+    """
 
     def __init__(self, live: LiveReader, *, timeout: float) -> None:
         """`timeout` limits each read, however little time the request that began it has left."""
@@ -23,7 +26,7 @@ class SharedLiveReads:
         self._waiting: dict[LiveReadQuery, asyncio.Task[LiveReadResult | str]] = {}
 
     async def read_live(self, query: LiveReadQuery, *, timeout: float) -> LiveReadResult:
-        """Raises CannotDecideError."""
+        """Returns the result of a read that begins after this call. Raises CannotDecideError."""
         if query not in self._waiting:
             self._waiting[query] = asyncio.create_task(self._read_next(query))
         read = self._waiting[query]

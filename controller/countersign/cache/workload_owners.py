@@ -54,7 +54,7 @@ async def find_owned_workloads(
     resolver: OwnerResolver,
     pvc_uids: Collection[str] = (),
 ) -> tuple[OwnedWorkload, ...]:
-    """Those of the `workloads` that go with the target, or with the PVCs that it owns.
+    """Returns the `workloads` that go with the target, or with the PVCs that it owns.
 
     Raises CannotDecideError if a read fails that could have led up to the target.
     """

@@ -33,7 +33,10 @@ _RENEW_BEFORE: Final = timedelta(days=30)
 
 
 class SelfSignedAuthority:
-    """`name`: the host name with which the API server calls the webhook."""
+    """Issues the webhook's certificate from a CA of our own.
+
+    `name` is the host name with which the API server calls the webhook.
+    """
 
     def __init__(
         self, api: Api, *, namespace: str, name: str, life: timedelta = CA_LIFETIME

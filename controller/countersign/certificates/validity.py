@@ -44,7 +44,7 @@ class TlsKeyPair:
 
     @classmethod
     def from_secret(cls, secret: JsonObject) -> "TlsKeyPair":
-        """Raises UnusableCertificateError."""
+        """Parses the key pair in a TLS Secret. Raises UnusableCertificateError."""
         certificates, authorities = (
             parse_certificates(get_string(secret, "data", name), name)
             for name in ("tls.crt", "ca.crt")

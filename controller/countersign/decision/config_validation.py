@@ -72,7 +72,10 @@ def validate_agent_identity(
     by: UserInfo,
     bound: People = _NOBODY,
 ) -> ValidationFindings:
-    """`by` writes the AgentIdentity. `bound` are the administrators and reviewers in RBAC."""
+    """Checks an AgentIdentity that is being written.
+
+    `by` writes the AgentIdentity. `bound` are the administrators and reviewers in RBAC.
+    """
     errors = [
         *_validate_subjects(new_identity, snapshot, our_namespace),
         *_reject_identity_matching_its_author(new_identity, by),

@@ -257,7 +257,10 @@ def deny_rejected_request(
     *,
     was_access_open: bool = False,
 ) -> AdmissionAnswer:
-    """`why` says who rejected the change request, and `until` is the end of the cool-off."""
+    """Builds the denial of a change that a reviewer has rejected.
+
+    `why` says who rejected the change request, and `until` is the end of the cool-off.
+    """
     name = request.meta.name
     if isinstance(context.who, Human):
         stop = f"{_IF_AGENT} stop"
@@ -381,7 +384,9 @@ def deny_dry_run(
     *,
     can_confirm: bool = False,
 ) -> AdmissionAnswer:
-    """`request_name` is that of the pending change request, or "" if there is none.
+    """Builds the denial of a dry run whose real request would require approval.
+
+    `request_name` is that of the pending change request, or "" if there is none.
 
     `can_confirm` says whether the requester's own confirmation would be enough.
     """
@@ -423,7 +428,7 @@ def deny_too_many_open_change_requests(
 
 
 def deny_during_lockdown(context: DenialContext, lockdown: Lockdown | None) -> AdmissionAnswer:
-    """For agents only: a lockdown does not block people."""
+    """Builds the denial of an agent's change in a lockdown, which does not block people."""
     incident = lockdown.incident if lockdown else "unknown"
     since = format_time(lockdown.since) if lockdown else "now"
     return _build_denial(
@@ -456,7 +461,9 @@ def deny_unreadable_object(context: DenialContext, alteration: str) -> Admission
 def deny_stateful_set_pvc_loss(
     context: DenialContext, stateful_set: str, pvcs: Sequence[str]
 ) -> AdmissionAnswer:
-    """`context` names the object that the request writes, which may be an autoscaler.
+    """Builds the denial of a write that would make a StatefulSet lose its PVCs.
+
+    `context` names the object that the request writes, which may be an autoscaler.
 
     The requester can avoid the loss by retaining the PVCs, so no approval is offered.
     """

@@ -36,7 +36,10 @@ They take no reviewer's time, but they still take space in etcd.
 
 @dataclass(frozen=True, slots=True)
 class PendingRequestLimits:
-    """`requester` is the configured limit per requester; the other limits are multiples of it."""
+    """How many change requests may be pending at once.
+
+    `requester` is the configured limit per requester; the other limits are multiples of it.
+    """
 
     requester: int
 

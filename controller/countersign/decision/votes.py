@@ -232,7 +232,10 @@ _SIGNATURE_NAMESPACES: Final = {
 
 
 def get_ssh_signature_namespace(verdict: ReviewerVerdict, *, covers_several_requests: bool) -> str:
-    """`covers_several_requests` means that one signature covers a list of change requests."""
+    """Returns the SSH signature namespace in which this verdict is signed.
+
+    `covers_several_requests` means that one signature covers a list of change requests.
+    """
     for_one, for_list = _SIGNATURE_NAMESPACES[verdict]
     return for_list if covers_several_requests else for_one
 

@@ -54,7 +54,10 @@ class EndlessLineError(Exception):
 
 
 def open_log_as_text(stream: io.BufferedReader, name: str) -> io.TextIOWrapper:
-    """Raises CountersignError for a compression that this Python cannot read."""
+    """Opens a log as text, and decompresses it if necessary.
+
+    Raises CountersignError for a compression that this Python cannot read.
+    """
     start = stream.peek(6)[:6]
     for magic, module in _COMPRESSION_MODULES.items():
         if start.startswith(magic):

@@ -33,7 +33,9 @@ _DECODER: Final = json.JSONDecoder()
 def extract_witnesses(
     entries: Iterable[str], on_unreadable: Callable[[], object] = lambda: None
 ) -> Iterator[Witness]:
-    """`entries` are lines, or the parts of a JSON document.
+    """Yields the witnesses in the events of an audit log.
+
+    `entries` are lines, or the parts of a JSON document.
 
     `on_unreadable` is called for each broken or truncated event that may have had a witness.
     """

@@ -122,7 +122,10 @@ class Api(Protocol):
     async def delete(
         self, path: str, *, uid: str = "", version: str = "", timeout: float = 10
     ) -> None:
-        """Raises ConflictError if the object has another `uid`, or another resourceVersion."""
+        """Deletes the object at `path`.
+
+        Raises ConflictError if the object has another `uid`, or another resourceVersion.
+        """
 
     def watch(
         self, path: str, *, resource_version: str, seconds: int, accept: str = "application/json"

@@ -72,7 +72,9 @@ def parse_api_json(raw: bytes | bytearray) -> Any:
 def decode_object(
     text: JsonText, max_parsed_bytes: int = _MAX_PARSED_BYTES, max_depth: int = MAX_DEPTH
 ) -> Json:
-    """Raises ValueError for anything but a JSON object.
+    """Decodes a JSON object, within limits on its size and depth.
+
+    Raises ValueError for anything but a JSON object.
 
     The object is cut only if it reaches `max_depth`, but then at MAX_DEPTH.
     """

@@ -131,7 +131,10 @@ class JsonText:
 
 
 def check_utf8(raw: bytes | memoryview) -> None:
-    """Raises UnicodeDecodeError. As one string, the text could take four times its size."""
+    """Checks in chunks that the bytes are UTF-8.
+
+    Raises UnicodeDecodeError. As one string, the text could take four times its size.
+    """
     decoder = codecs.getincrementaldecoder("utf-8")()
     for start in range(0, len(raw), _CHUNK_BYTES):
         end = start + _CHUNK_BYTES

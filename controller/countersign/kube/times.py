@@ -35,7 +35,7 @@ def parse_time(text: str) -> datetime:
 
 
 def parse_optional_time(text: str) -> datetime | None:
-    """None if the text is empty, or not a time that `parse_time` accepts."""
+    """Parses a time. Returns None if the text is empty, or if `parse_time` rejects it."""
     try:
         return parse_time(text)
     except ValueError:

@@ -36,7 +36,7 @@ class AccidentFinder(Protocol):
         """
 
     async def confirm_deletions(self, keys: Collection[str]) -> Mapping[str, bool]:
-        """For those of the objects that a live read shows to be gone, whether it was an accident.
+        """Returns, for each object that a live read shows to be gone, whether it was an accident.
 
         Ask again later for the others. Raises CountersignError.
         """

@@ -26,7 +26,7 @@ class LogExpiryReconciler:
         self._due: datetime | None = None
 
     async def reconcile(self, _: Snapshot) -> None:
-        """Raises ApiError."""
+        """Deletes the expired segments of the stored log. Raises ApiError."""
         now = self._clock.now()
         if self._due is not None and now < self._due:
             return
@@ -77,7 +77,10 @@ class LogExpiryReconciler:
 
 
 def build_log_stored_condition(*, enabled: bool, failure: str) -> Condition:
-    """`failure` says why the webhook or the operator cannot store its records, or is ""."""
+    """Builds the condition that says whether the decision log is being stored.
+
+    `failure` says why the webhook or the operator cannot store its records, or is "".
+    """
     if not enabled:
         message = "The decision log is not stored in the cluster, because the chart's value decisionLog.stored is false."
         return Condition(LOG_STORED, holds=None, reason="Disabled", message=message)

@@ -50,7 +50,7 @@ class WatchHealthReporter:
                 _log.exception("reporting on the watches failed")
 
     async def report(self) -> None:
-        """Raises ApiError."""
+        """Reports stopped watches and unreadable objects in conditions. Raises ApiError."""
         self._statuses.watch_fault = self._find_watch_fault()
         # No other condition depends on the web UI.
         fault = self._statuses.watch_fault or await self._find_web_ui_fault()

@@ -42,7 +42,10 @@ def list_namespace_contents(change_request: RequestView) -> list[ContentsView]:
 
 
 def summarize_namespace_objects(change_request: RequestView, *, skip_pvcs: bool) -> str:
-    """Such as "2 Deployments, 1 Service, 4 Pods"; "" for a namespace without any."""
+    """Counts the target's objects, as in "2 Deployments, 1 Service, 4 Pods".
+
+    Returns "" for a namespace without any.
+    """
     if not change_request.target.is_namespace:
         kind = format_kind(change_request.target)
         return "1 object" if kind == change_request.target.resource else f"1 {kind}"

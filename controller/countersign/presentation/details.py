@@ -66,7 +66,10 @@ def describe_missing_approvals(change_request: RequestView) -> Fact:
 def list_request_details(
     change_request: RequestView, states_of_other_requests: Iterable[str], now: datetime
 ) -> list[Fact]:
-    """`states_of_other_requests`: those of the requester's other requests."""
+    """Returns the details that reviewers see about a change request.
+
+    `states_of_other_requests` are the states of the same requester's other requests.
+    """
     review = change_request.review
     others = ", ".join(
         f"{count} {state.lower()}" for state, count in Counter(states_of_other_requests).items()

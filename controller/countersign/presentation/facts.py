@@ -77,7 +77,10 @@ def describe_warnings(change_request: RequestView, now: datetime) -> Fact:
 
 
 def describe_access_notes(change_request: RequestView) -> Fact:
-    """Unlike the warning "for up to an hour", these notes are not signed."""
+    """Returns the notes that reviewers see on a pending request for write access.
+
+    Unlike the warning "for up to an hour", these notes are not signed.
+    """
     is_wanted = change_request.is_write_access and change_request.is_pending
     return make_titled_fact(
         "Access", parse_access_notes(change_request.message) if is_wanted else ""
@@ -238,7 +241,7 @@ def describe_changes(change_request: RequestView) -> Fact:
 
 
 def format_requester(change_request: RequestView) -> str:
-    """Such as "Agent kiro, sponsored by alice"."""
+    """Names the requester, as in "Agent kiro, sponsored by alice"."""
     requester = change_request.requester
     who = f"Agent {requester.short_name}" if requester.agents else requester.username
     sponsors = format_truncated_list(omit_short_names(requester.sponsors), 3)

@@ -19,7 +19,10 @@ _NAME_LABEL: Final = "kubernetes.io/metadata.name"
 
 
 def looks_like_production(text: str) -> bool:
-    """True for `prod-eu`, `shopProd` and `PRODUCTION`; false for `products` and `non-prod`."""
+    """Whether a name suggests production.
+
+    `prod-eu`, `shopProd` and `PRODUCTION` do. `products` and `non-prod` do not.
+    """
     return _PRODUCTION.search(_CAMEL_CASE.sub("-", text).replace("_", "-")) is not None
 
 

@@ -128,7 +128,7 @@ def are_secrets_restorable(request: RequestView) -> bool:
 
 
 def format_volume_size_and_count(change_request: RequestView) -> str:
-    """Such as "500 GiB on 1 volume"; "" if the target has no volume."""
+    """Describes the target's data, as in "500 GiB on 1 volume". Returns "" if it has no volume."""
     count = change_request.retention.volume_count or _count_bound_pvcs(change_request)
     size = _format_total_size(change_request)
     volumes = format_count(count, "volume") if count else ""

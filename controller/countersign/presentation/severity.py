@@ -19,7 +19,7 @@ _DATA_RESOURCES: Final = ("namespaces", "persistentvolumeclaims", "persistentvol
 
 
 def get_usage_state(request: RequestView) -> UsageState | None:
-    """None unless the request deletes its target or scales it to zero."""
+    """Returns whether the target is in use, or None unless it is deleted or scaled to zero."""
     return request.review.use if request.is_deletion or request.is_scale_to_zero else None
 
 

@@ -85,7 +85,7 @@ def _summarize_data_recovery(recoverability: Recoverability) -> str:
 
 
 def format_effect_for_table_cell(change_request: RequestView, now: datetime) -> Line:
-    """For a cell of a table, such as "500 GiB, restorable"; empty unless it deletes something."""
+    """Sums up a deletion, as in "500 GiB, restorable". It is empty for any other change."""
     recoverability = assess_recoverability(change_request, now)
     if recoverability is None:
         return ()

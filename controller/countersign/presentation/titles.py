@@ -97,7 +97,7 @@ def _describe_replicas(request: RequestView) -> str:
 
 
 def format_title(change_request: RequestView) -> str:
-    """Such as "Delete namespace payments"."""
+    """Returns the request's title, such as "Delete namespace payments"."""
     return "".join(split_title_around_target_name(change_request))
 
 

@@ -30,7 +30,10 @@ class RoleChange:
 
 @dataclass(frozen=True, slots=True)
 class BindingChange:
-    """`old` is None for a new binding, `new` for a deleted one."""
+    """A change of one RoleBinding or ClusterRoleBinding.
+
+    `old` is None for a new binding, `new` for a deleted one.
+    """
 
     old: Binding | None
     new: Binding | None
@@ -72,7 +75,7 @@ class RbacCache:
         )
 
     def is_synced(self) -> bool:
-        """False until all have been listed, or if the watches have been silent for too long."""
+        """Whether all roles and bindings were listed, and no watch has been silent for too long."""
         try:
             self._watches.check(_PATHS)
         except CannotDecideError:

@@ -53,7 +53,10 @@ class PrivilegedAccountTracker:
     async def get_current_privileged_accounts(
         self, identities: Sequence[AgentIdentity], environments: Sequence[ProtectedEnvironment]
     ) -> PrivilegedAccounts:
-        """Raises CannotDecideError until all roles and bindings have been listed once."""
+        """Returns the privileged ServiceAccounts, or the last result while RBAC is not synced.
+
+        Raises CannotDecideError until all roles and bindings have been listed once.
+        """
         listed = collect_protected_kinds_and_cloud_namespaces(environments)
         index = await self._view.get_index(
             ({each.meta.name: each.subjects for each in identities}, listed),
@@ -97,7 +100,7 @@ class LivePrivilegedAccounts:
         self._authorizers = authorizers
 
     async def get_privileged_accounts(self, snapshot: Snapshot) -> PrivilegedAccounts:
-        """Raises CannotDecideError."""
+        """Returns the privileged ServiceAccounts, from a synced cache. Raises CannotDecideError."""
         self._check_synced()
         found = await self._tracker.get_current_privileged_accounts(
             tuple(snapshot.identities.values()), tuple(snapshot.environments.values())

@@ -40,7 +40,10 @@ _MAX_ATTEMPTS_TO_OPEN: Final = 4
 
 
 class ChangeDecider:
-    """Its methods raise CountersignError."""
+    """Decides on a protected change, and opens its change request if it needs one.
+
+    Its methods raise CountersignError.
+    """
 
     def __init__(
         self,

@@ -121,7 +121,10 @@ def build_label_router(labeller: Labeller) -> APIRouter:
 def build_heartbeat_router(
     get_log_failure: Callable[[], str] = str, list_stopped_watches: Callable[[], list[str]] = list
 ) -> APIRouter:
-    """`get_log_failure` says why this replica cannot store its decision log, or returns ""."""
+    """Builds the route that answers the operator's probe.
+
+    `get_log_failure` says why this replica cannot store its decision log, or returns "".
+    """
     router = create_admission_review_router()
 
     @router.post(f"/{HEARTBEAT}")

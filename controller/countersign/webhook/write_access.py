@@ -27,7 +27,10 @@ from countersign.webhook.scale_down import classify_scale_to_zero
 
 
 class WriteAccessCheck:
-    """Its methods raise CountersignError."""
+    """Checks that an agent has write access where `agentWrites` requires it.
+
+    Its methods raise CountersignError.
+    """
 
     def __init__(self, decider: ChangeDecider, shared_reads: SharedLiveReads) -> None:
         self._decider = decider
@@ -49,7 +52,7 @@ class WriteAccessCheck:
     async def find_denial(
         self, admission: Admission, *, confirms_allow: bool = False
     ) -> AdmissionAnswer | None:
-        """For the other endpoints: the denial for lack of access, or None if they can go on.
+        """Returns the denial for lack of access, or None if the calling endpoint can go on.
 
         With `confirms_allow`, access that the cache shows is verified by a live read.
         """

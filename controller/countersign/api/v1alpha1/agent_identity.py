@@ -270,7 +270,7 @@ AGENT_IDENTITY = Kind(
 
 
 def parse_agent_identity(obj: JsonObject) -> AgentIdentity:
-    """Raises MalformedObjectError if the object is invalid."""
+    """Parses a stored AgentIdentity. Raises MalformedObjectError if the object is invalid."""
     meta, spec = parse_meta_and_spec(AGENT_IDENTITY, AgentIdentitySpec, obj)
     suspension, is_active = _parse_suspension(obj, meta.name), is_suspended(obj)
     return AgentIdentity(

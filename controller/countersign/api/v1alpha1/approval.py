@@ -94,7 +94,7 @@ APPROVAL = Kind(
 
 
 def parse_approval(obj: JsonObject) -> Approval:
-    """Raises MalformedObjectError if the object is invalid."""
+    """Parses a stored Approval. Raises MalformedObjectError if the object is invalid."""
     meta, spec = parse_meta_and_spec(APPROVAL, ApprovalSpec, obj)
     return Approval(
         meta,

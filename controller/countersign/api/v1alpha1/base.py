@@ -357,7 +357,10 @@ def _describe_validation_error(error: ErrorDetails) -> str:
 
 
 def parse_namespace(obj: JsonObject) -> Namespace:
-    """Raises MalformedObjectError if the metadata is invalid."""
+    """Parses what decisions need of a Namespace.
+
+    Raises MalformedObjectError if the metadata is invalid.
+    """
     meta = parse_meta(obj, "namespaces")
     owners = frozenset(
         get_string(owner, "uid") for owner in get_list(obj, "metadata", "ownerReferences")

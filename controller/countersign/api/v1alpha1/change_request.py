@@ -488,7 +488,7 @@ CHANGE_REQUEST = Kind(
 
 
 def parse_change_request(obj: JsonObject) -> ChangeRequest:
-    """Raises MalformedObjectError if the object is invalid."""
+    """Parses a stored ChangeRequest. Raises MalformedObjectError if the object is invalid."""
     meta, spec = parse_meta_and_spec(CHANGE_REQUEST, ChangeRequestSpec, obj)
     annotations = get_string_map(obj, "metadata", "annotations")
     replicas = _parse_replica_count(annotations.get(ANNOTATION_REPLICAS, ""))

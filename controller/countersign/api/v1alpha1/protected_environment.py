@@ -461,7 +461,10 @@ PROTECTED_ENVIRONMENT = Kind(
 
 
 def parse_environment(obj: JsonObject) -> ProtectedEnvironment:
-    """Raises MalformedObjectError if the object is invalid."""
+    """Parses a stored ProtectedEnvironment.
+
+    Raises MalformedObjectError if the object is invalid.
+    """
     meta, spec = parse_meta_and_spec(PROTECTED_ENVIRONMENT, ProtectedEnvironmentSpec, obj)
     return ProtectedEnvironment(
         meta=meta,

@@ -147,7 +147,7 @@ REVIEWER = Kind(
 
 
 def parse_reviewer(obj: JsonObject) -> Reviewer:
-    """Raises MalformedObjectError if the object is invalid."""
+    """Parses a stored Reviewer. Raises MalformedObjectError if the object is invalid."""
     meta, spec = parse_meta_and_spec(REVIEWER, ReviewerSpec, obj)
     keys, confirming = (
         tuple(ReviewerKey(key.name, key.public_key, key.not_after) for key in each)

@@ -49,7 +49,10 @@ class UnreachableQuorum(NamedTuple):
 
 
 def fetch_rbac(cluster: KubectlClient) -> RbacObjects | None:
-    """None if the user may not list all of them. Raises KubectlError."""
+    """Returns all roles and bindings, or None if the user may not list them all.
+
+    Raises KubectlError.
+    """
     resources = [f"{each}.{RBAC}" for each in COLLECTIONS]
     listed = run_concurrently(
         *(partial(list_if_allowed, cluster, each, "--all-namespaces") for each in resources)
@@ -66,7 +69,7 @@ def build_snapshot(
     environments: Iterable[JsonObject],
     namespaces: Iterable[JsonObject],
 ) -> Snapshot:
-    """Raises MalformedObjectError."""
+    """Parses listed objects into the snapshot that decisions use. Raises MalformedObjectError."""
     return Snapshot(
         Cluster(name="", uid=""),
         identities={get_name(each): parse_agent_identity(each) for each in identities},
@@ -91,7 +94,7 @@ def allows_changes(grant: Grant) -> bool:
 
 
 def find_writable_namespaces(identity: AgentIdentity, rbac: Rbac, namespaces: set[str]) -> set[str]:
-    """Those of the namespaces in which the agent may be able to change something."""
+    """Returns the `namespaces` in which the agent may be able to change something."""
     places = {each.namespace for each in list_agent_grants(identity, rbac) if allows_changes(each)}
     # "" stands for a cluster-wide grant. We know the groups, and so the permissions, only of a
     # ServiceAccount. Assume that any other subject may write everywhere.
@@ -101,7 +104,10 @@ def find_writable_namespaces(identity: AgentIdentity, rbac: Rbac, namespaces: se
 
 
 def resolve_people(names: Iterable[str], snapshot: Snapshot) -> set[str]:
-    """These usernames or names of Reviewers, with the same people's other usernames, casefolded."""
+    """Returns these usernames or Reviewer names, and the same people's other usernames.
+
+    All are casefolded.
+    """
     given = set(map(casefold_username, names))
     people = set(given)
     for name, reviewer in snapshot.reviewers.items():

@@ -117,7 +117,10 @@ class KubectlClient(Hashable, Protocol):
         """
 
     def share_slow_login(self) -> AbstractContextManager[None]:
-        """In this block, a proxy runs if each kubectl process would start a login program."""
+        """Returns a block whose requests share one login, if logging in is slow.
+
+        In this block, a proxy runs if each kubectl process would start a login program.
+        """
 
     def read_through_proxy(self, verb: str, path: str, document: JsonObject | None = None) -> Any:
         """Like `send_raw_request`, but returns None if the caller should run kubectl instead.

@@ -75,7 +75,7 @@ def break_glass_command(arguments: Sequence[str]) -> int:
 def announce(
     cluster: KubectlClient, terminal: Terminal, reason: str, notice: timedelta, now: datetime
 ) -> None:
-    """Raises CountersignError."""
+    """Announces an hour of break-glass, which begins after `notice`. Raises CountersignError."""
     end_command = f"{get_program_name()} break-glass --end"
     old = parse_environment(cluster.run_json("get", _ENVIRONMENT)).glass
     # A new announcement would interrupt or postpone the hour that somebody else relies on.

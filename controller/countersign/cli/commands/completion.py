@@ -30,7 +30,7 @@ NameSources = Mapping[str, NameSource]
 
 
 class CommandTable(NamedTuple):
-    """`descriptions`: of the commands to suggest. `run`: runs a whole command line."""
+    """The commands to suggest, and the function `run`, which runs a whole command line."""
 
     descriptions: Mapping[str, str]
     subcommands: Mapping[str, Sequence[str]]

@@ -26,7 +26,10 @@ _MAX_REPLICAS_LISTED: Final = 6
 
 
 def fetch_stored_log(cluster: KubectlClient, now: datetime) -> StoredLog:
-    """Raises NoRecordError if the cluster has none, and KubectlError."""
+    """Reads the decision log that the cluster stores.
+
+    Raises NoRecordError if the cluster has none, and KubectlError.
+    """
     try:
         log = StoredLog(_list_segments(cluster), now)
     except KubectlError as error:

@@ -21,7 +21,10 @@ _EXAMPLES: Final = """\
 
 
 def version_command(arguments: Sequence[str]) -> int:
-    """Like `kubectl version`, it prints the client's version even if the cluster cannot be read."""
+    """Prints the versions of the plugin and of the cluster's Countersign.
+
+    Like `kubectl version`, it prints the client's version even if the cluster cannot be read.
+    """
     parser = build_command_parser(
         "version",
         "Print the version of this plugin, and the chart version and images of Countersign in the cluster.",

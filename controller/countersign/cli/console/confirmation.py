@@ -25,7 +25,10 @@ def require_confirmation(
     *,
     outcome: str = "Nothing was changed.",
 ) -> None:
-    """Raises CountersignError unless the user answers yes. Its message ends with `outcome`."""
+    """Asks a question that takes yes or no.
+
+    Raises CountersignError unless the user answers yes. Its message ends with `outcome`.
+    """
     answer = prompt_user(terminal, f"{question} [y/N] ", non_interactive_flag)
     if answer.lower() not in ("y", "yes"):
         raise CountersignError(f"Cancelled. {outcome}")

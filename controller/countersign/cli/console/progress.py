@@ -50,7 +50,7 @@ class ProgressLine:
 
     @contextmanager
     def hide(self) -> Iterator[None]:
-        """For the time in which something else is printed or asked."""
+        """Hides the progress line during a block that prints or asks something else."""
         with self._lock:
             if self._can_redraw and self._shown:
                 self._out.write(_ERASE)

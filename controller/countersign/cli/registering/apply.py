@@ -280,7 +280,10 @@ def _fail_on_unknown_fields(document: JsonObject, error: KubectlError) -> None:
 
 
 def wait_until_enforced(cluster: KubectlClient, document: JsonObject) -> None:
-    """Raises CountersignError after a minute, or as soon as waiting cannot help."""
+    """Waits until the applied object has the condition InForce.
+
+    Raises CountersignError after a minute, or as soon as waiting cannot help.
+    """
     kind, name = get_string(document, "kind"), get_name(document)
     target = f"{derive_resource_name(document)}/{name}"
     for seconds in _WAIT_SECONDS:

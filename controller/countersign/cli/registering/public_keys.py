@@ -142,7 +142,7 @@ def partition_registered_keys(
 
 
 def list_passkeys(keys: Sequence[JsonObject]) -> list[JsonObject]:
-    """Those of a Reviewer's keys that a browser created."""
+    """Returns the keys of a Reviewer that a browser created."""
     return [key for key in keys if _get_passkey_hostname(get_string(key, "publicKey"))]
 
 

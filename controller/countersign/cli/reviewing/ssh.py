@@ -58,7 +58,10 @@ class LocalSshKey(NamedTuple):  # a NamedTuple, because importing dataclasses wo
 
 
 class LocalSshKeys(NamedTuple):
-    """`unread` says which files could not be read, and why."""
+    """The SSH keys that were found on this machine.
+
+    `unread` says which files could not be read, and why.
+    """
 
     keys: Sequence[LocalSshKey]
     unread: Sequence[str] = ()

@@ -154,7 +154,10 @@ class AgentTokenFile:
         self._cluster = cluster.without_stdin()
 
     def renew_token(self) -> None:
-        """Raises KubectlError, and OSError if the file cannot be written."""
+        """Requests a new token, and writes it to the agent's credential file.
+
+        Raises KubectlError, and OSError if the file cannot be written.
+        """
         token, self.expires_at = request_agent_token(self._cluster, self._agent, self._account)
         status = {"token": token, "expirationTimestamp": self.expires_at}
         write_private_json(

@@ -107,7 +107,7 @@ class Segment:
         return fields
 
     def read_text(self) -> str:
-        """Raises MalformedObjectError."""
+        """Returns the segment's decompressed text. Raises MalformedObjectError."""
         if not self.data:
             return ""
         stream = zlib.decompressobj(_GZIP)
@@ -120,7 +120,7 @@ class Segment:
             raise MalformedObjectError(f"its data cannot be decoded: {error}") from error
 
     def read_batches(self) -> list[Batch]:
-        """Raises MalformedObjectError."""
+        """Returns the segment's lines, grouped under their headers. Raises MalformedObjectError."""
         batches: list[Batch] = []
         for line in self.read_text().splitlines():
             if line.startswith(_HEADER_START) or not batches:
@@ -194,7 +194,7 @@ def belongs_to_share(document: JsonObject, share: Share) -> bool:
 
 
 def parse_segment(document: JsonObject) -> Segment:
-    """Raises MalformedObjectError."""
+    """Parses a stored segment of the log. Raises MalformedObjectError."""
     share, _, slot = get_name(document).partition("-")
     spec = get_mapping(document, "spec")
     try:

@@ -40,7 +40,7 @@ class ReservedRecords:
         self._counted_since = 0.0
 
     def select(self, record: Mapping[str, object], now: float) -> bool:
-        """`now` is in seconds, on a monotonic clock."""
+        """Whether the record gets a second copy. `now` is in seconds, on a monotonic clock."""
         if "glass" in record or "suspension" in record or record.get("reason") == COUNTED:
             return True
         if record.get("decision") != "Allow" or record.get("dryRun"):

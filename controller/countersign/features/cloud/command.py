@@ -357,7 +357,7 @@ class CloudTokenRefresher:
         return request
 
     def fetch_after_approval(self) -> None:
-        """Raises KubectlError."""
+        """Fetches and stores the token, with one retry. Raises KubectlError."""
         try:
             self._fetch_and_store_token(self.cluster)
         except KubectlError:  # A webhook replica may not have seen the approval yet

@@ -31,7 +31,9 @@ _MIN_PAUSE_SECONDS: Final = 4.0
 
 
 class DeletionNotificationReconciler:
-    """`get_addresses` returns None until the addresses were read.
+    """Sends notifications about deletions that nobody approved.
+
+    `get_addresses` returns None until the addresses were read.
 
     `outbox` must be its own, since a combined message leaves out what does not fit.
     """
@@ -56,7 +58,7 @@ class DeletionNotificationReconciler:
         self._queued: dict[str, tuple[Delivery, int]] = {}
 
     async def reconcile(self, snapshot: Snapshot) -> None:
-        """Raises CountersignError."""
+        """Announces the accidents that are not yet announced. Raises CountersignError."""
         current = self._get_addresses()
         if current is None or self._clock.monotonic() < self._paused_until:
             return

@@ -34,7 +34,7 @@ class KnownAddressStore:
         self._secrets = f"/api/v1/namespaces/{namespace}/secrets"
 
     async def load_addresses(self) -> frozenset[Address]:
-        """Raises ApiError."""
+        """Returns the addresses that were last saved. Raises ApiError."""
         data = get_string_map(await self._read_secret(), "data")
         texts = {name: base64.b64decode(text).decode() for name, text in data.items()}
         return frozenset(
@@ -49,7 +49,7 @@ class KnownAddressStore:
         return not get_string(await self._read_secret(), "metadata", "annotations", _COMMENTS_KEY)
 
     async def save_addresses(self, addresses: Iterable[Address]) -> None:
-        """Raises ApiError."""
+        """Replaces the saved addresses. Raises ApiError."""
         lines: defaultdict[str, list[str]] = defaultdict(list)
         for address in sorted(addresses):
             lines[address.name].append(address.url)
@@ -61,11 +61,11 @@ class KnownAddressStore:
         await self._write_secret({**secret, "data": data})
 
     async def load_deletion_progress(self) -> str:
-        """Raises ApiError."""
+        """Returns the saved text that says which deletions were announced. Raises ApiError."""
         return get_string(await self._read_secret(), "metadata", "annotations", _PROGRESS_KEY)
 
     async def save_deletion_progress(self, text: str) -> None:
-        """Raises ApiError."""
+        """Saves the text that says which deletions were announced. Raises ApiError."""
         await self._write_secret(_annotate(await self._read_secret(), _PROGRESS_KEY, text))
 
     async def _write_secret(self, secret: JsonObject) -> None:

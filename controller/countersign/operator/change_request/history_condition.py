@@ -35,5 +35,5 @@ def build_history_writable_conditions(
 
 
 def were_reviewers_told_undo_is_possible(conditions: Iterable[Condition]) -> bool:
-    """True unless the history has been unwritable ever since the request's losses were shown."""
+    """Whether the history has been writable at any time since the request's losses were shown."""
     return all(each.reason != NEVER_PROMISED for each in conditions)

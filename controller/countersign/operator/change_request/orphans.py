@@ -16,7 +16,7 @@ class OrphanedApprovalReconciler:
         self._api = api
 
     async def reconcile(self, snapshot: Snapshot) -> None:
-        """Raises ApiError."""
+        """Deletes the Approvals whose change request is gone. Raises ApiError."""
         for name in snapshot.approvals.keys() - snapshot.requests.keys():
             approvals = snapshot.approvals.get(name, ())
             # The cache may lack a change request that is new, or that this version cannot read.

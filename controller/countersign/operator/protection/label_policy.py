@@ -83,7 +83,7 @@ class LabellingStatusReconciler:
         self._get_error = get_error
 
     async def reconcile(self, snapshot: Snapshot) -> None:
-        """Raises ApiError."""
+        """Reports on the default environment if objects may not get labels. Raises ApiError."""
         if snapshot.default_environment is None:
             return
         meta = snapshot.default_environment.meta

@@ -286,7 +286,10 @@ def _add_label_condition(
 
 
 class ProtectionReconciler:
-    """Each `reconcile` corrects all differences. After a failure, the next one tries again."""
+    """Keeps the admission objects in line with our custom resources.
+
+    Each `reconcile` corrects all differences. After a failure, the next one tries again.
+    """
 
     def __init__(
         self,

@@ -33,7 +33,7 @@ from countersign.rbac.objects import parse_binding
 def check_people(
     cluster: KubectlClient, objects: ClusterObjects, rbac: RbacObjects | None, now: datetime
 ) -> Iterator[Finding]:
-    """Raises CountersignError."""
+    """Checks who can approve for each agent, and who can run it. Raises CountersignError."""
     reviewers = list_if_allowed(cluster, REVIEWERS)
     if rbac is None or reviewers is None:
         yield Finding(

@@ -30,7 +30,7 @@ _NOT_CHECKED: Final = Finding(
 
 
 def check_token_secrets(objects: ClusterObjects, rbac: RbacObjects | None) -> Iterator[Finding]:
-    """Raises CountersignError."""
+    """Checks for token Secrets that an agent's pod could mount. Raises CountersignError."""
     if not objects.identities:
         return
     secrets = _list_token_secrets(objects.cluster)
