@@ -83,7 +83,7 @@ def _evaluate_owners(context: RuleContext) -> Finding:
     deletion = Deletion(target, Change(), {}, {}, namespace)
     owners = get_list(request.object, "metadata", "ownerReferences")
     is_workload = _is_workload(make_variable_term("owner"))
-    # Deleting a workload shows reviewers its dependents of these kinds only (cache/targets.py).
+    # Deleting a workload shows reviewers its dependents of these kinds only (cache/losses.py).
     is_shown = request.kind in CREATOR_TRACKED_KINDS and all(
         is_workload.evaluate({"owner": owner}) for owner in owners
     )

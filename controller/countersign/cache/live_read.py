@@ -8,7 +8,7 @@ over the cache's snapshot:
   are fetched.
 - Change requests, their approvals and namespaces are read if the query asks for them.
 
-The query may also ask for losses and unretained volumes, which targets.py reads.
+The query may also ask for losses (losses.py) and unretained volumes (pvcs_at_risk.py).
 
 If one read fails, the whole live read fails (docs/reference/decision-rules.md, Live reads). There
 are four exceptions:
@@ -33,18 +33,17 @@ from countersign.api.outcomes import ReviewerVerdict
 from countersign.api.types import (
     Approval,
     ChangeRequest,
+    Losses,
     Meta,
     Namespace,
     Reviewer,
     Target,
 )
+from countersign.cache.losses import LossCounter, get_extra_protected_kinds
+from countersign.cache.pvcs_at_risk import PvcRiskReader
 from countersign.cache.store import parse_or_raise
-from countersign.cache.targets import (
-    ApiTargetReader,
-    build_namespace_path,
-    get_extra_protected_kinds,
-)
-from countersign.cache.views import LiveReadQuery, LiveReadResult
+from countersign.cache.targets import ApiTargetReader, build_namespace_path
+from countersign.cache.views import LiveReadQuery, LiveReadResult, PvcsAtRisk
 from countersign.decision.identify import get_service_account_namespace
 from countersign.decision.queues import RequestQueues
 from countersign.decision.quorum import MAX_APPROVALS
@@ -98,9 +97,18 @@ class ApiLiveReader(ApiTargetReader):
         with_dependents: bool = True,
     ) -> None:
         """`clock_ahead` returns how far our clock was ahead of the API server's last response."""
-        super().__init__(api, with_dependents=with_dependents)
+        super().__init__(api)
+        self._losses = LossCounter(api, self, with_dependents=with_dependents)
+        self._pvc_risks = PvcRiskReader(api, self, self._losses)
         self._get_cached = get_cached
         self._clock_ahead = clock_ahead
+
+    async def count_losses(self, target: Target, *, timeout: float) -> Losses:
+        """The losses to show to reviewers, which may be stale. Raises CannotDecideError."""
+        return await self._losses.compute_losses(target, timeout, allow_stale=True)
+
+    async def find_pvcs_at_risk(self, target: Target, *, timeout: float) -> PvcsAtRisk:
+        return await self._pvc_risks.find_pvcs_at_risk(target, timeout=timeout)
 
     async def read_live(self, query: LiveReadQuery, *, timeout: float) -> LiveReadResult:
         """Reads from the API server what the query asks for.
@@ -142,7 +150,7 @@ class ApiLiveReader(ApiTargetReader):
             for target in query.losses:
                 extra_kinds = get_extra_protected_kinds(cached, target)
                 losses[target] = start(
-                    self.compute_losses(
+                    self._losses.compute_losses(
                         target,
                         timeout,
                         with_creators=query.with_creators,
@@ -156,7 +164,7 @@ class ApiLiveReader(ApiTargetReader):
             unretained = None
             if query.volumes_of:
                 unretained = start(
-                    self.find_unretained_volumes(
+                    self._pvc_risks.find_unretained_volumes(
                         query.volumes_of, timeout, with_used=query.with_used_volumes
                     )
                 )
@@ -268,8 +276,8 @@ class ApiLiveReader(ApiTargetReader):
 
     async def _list_all_requests(self, timeout: float) -> _RequestIndex:
         requests, approvals = await asyncio.gather(
-            self._list_objects(f"{API_ROOT}/changerequests", _parse_change_request, timeout),
-            self._list_objects(f"{API_ROOT}/approvals", _parse_approval, timeout),
+            self.list_objects(f"{API_ROOT}/changerequests", _parse_change_request, timeout),
+            self.list_objects(f"{API_ROOT}/approvals", _parse_approval, timeout),
         )
         by_name = {request.meta.name: request for request in requests}
         rounds: dict[str, list[ChangeRequest]] = {}

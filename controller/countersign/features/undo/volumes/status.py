@@ -32,7 +32,7 @@ from countersign.api.status_types import LossKind, LossList
 from countersign.api.types import ChangeRequest, GroupResource, Target
 from countersign.cache.custom_contents import CustomContents
 from countersign.cache.discovery import discover_namespaced_kinds
-from countersign.cache.targets import get_extra_protected_kinds
+from countersign.cache.losses import get_extra_protected_kinds
 from countersign.cache.views import LiveReader
 from countersign.decision.snapshot import Snapshot
 from countersign.decision.undo_window import UNRETAINABLE_KINDS, has_cascading_deletions
