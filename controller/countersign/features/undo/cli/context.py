@@ -25,12 +25,13 @@ class UndoOptions(NamedTuple):
     accept_loss: bool = False
     finish_deletions: bool = False
     without: Sequence[str] = ()
+    """The values of `--except`."""
     allow: Sequence[str] = ()
     all_deletions: bool = False
     wait: timedelta | None = None
     """How long to wait until the workloads are ready, or None for not at all."""
     short_names: Mapping[str, Container[str]] = MappingProxyType({})
-    """The resources that the cluster's short names mean. Only `is_named_by` needs them."""
+    """The resources that each of the cluster's short names, such as `sts`, stands for."""
 
     def is_excepted(self, place: ObjectLocation) -> bool:
         return any(self.is_named_by(name, place) for name in self.without)
@@ -39,18 +40,23 @@ class UndoOptions(NamedTuple):
         return any(self.is_named_by(name, place) for name in self.allow)
 
     def is_named_by(self, name: str, place: ObjectLocation) -> bool:
-        """Whether a value of `--except` or `--allow` means the object, perhaps as it is printed."""
+        """Whether a value of `--except` or `--allow` means the object.
+
+        For example, `sts/db`, `shop/db` and `StatefulSet shop/db` all mean the same one.
+        """
         kind, _, rest = name.partition("/")
         is_short = place.qualified_resource in self.short_names.get(kind.lower(), ())
         return is_name_of_object(name, place) or (is_short and rest == place.name)
 
 
 class Context(NamedTuple):
+    """The cluster, the terminal and the flags of one run."""
+
     cluster: KubectlClient
     terminal: Terminal
     options: UndoOptions
     now: datetime
     reader: HistoryReader
-    """What it has read is in the Selection, and then in the Plan."""
+    """Reads the history. The entries read so far are in `Selection.history` or `Plan.history`."""
     records: Sequence[DeletionRecord]
     """All deletion records, newest first."""

@@ -86,7 +86,8 @@ from countersign.kube.errors import CountersignError
 _NOT_REVERSIBLE: Final = UndoFinding(
     "",
     FindingCause.NOT_MARKED,
-    "Warning: this undo cannot be reversed, because you may not save what it overwrites in the history.",
+    "Warning: this undo cannot be reversed, "
+    "because you may not save what it overwrites in the history.",
     "If a cluster administrator runs it, it can be.",
 )
 
@@ -133,7 +134,8 @@ def undo_changes(
         )
         if wanted.by and wanted.since:
             terminal.print_line(
-                f"To list the recorded deletions with their usernames, run: {format_command('undo')}"
+                f"To list the recorded deletions with their usernames, "
+                f"run: {format_command('undo')}"
             )
         if not unrecorded:
             return 0
@@ -248,7 +250,10 @@ def _apply_and_verify(
     gaps: Sequence[UndoFinding],
     journal: UndoJournal,
 ) -> tuple[list[StepResult], UndoVerdict]:
-    """However it ends, it prints the command that reverses what it has done."""
+    """Writes the plan, and reads the objects back.
+
+    Even after an error or Ctrl-C, it prints the command that reverses what it has done.
+    """
     terminal = context.terminal
     failed: dict[ObjectLocation, UndoStep] = {}
     unsettled: set[ObjectLocation] = set()

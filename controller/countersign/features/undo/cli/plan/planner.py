@@ -1,4 +1,8 @@
-"""Builds the plan for a Selection. The functions raise CountersignError."""
+"""Works out what `undo` must write, so that the user can see it before anything changes.
+
+For example, the user selects a Deployment's deletion. The plan gets a step that restores it, and
+another for the deleted ConfigMap that it mounts. The functions raise CountersignError.
+"""
 
 from collections.abc import Mapping, Sequence
 from types import MappingProxyType
@@ -29,17 +33,19 @@ from countersign.kube.errors import CountersignError
 
 
 class Plan(NamedTuple):
+    """One step for each object, and the facts from which the steps were planned."""
+
     steps: Sequence[UndoStep]
     records: Sequence[DeletionRecord]
-    """The deletions whose approvals end, and whose volumes the operator frees."""
+    """The records of the undone deletions. The operator ends their approvals, and frees volumes."""
     changes: Sequence[RecordedChange]
-    """The selected changes, with the contents of the selected deletions, and their evidence."""
+    """The changes to undo, and others of the same objects that show which were really stored."""
     history: History
-    """It covers all steps, records and changes. It is not read again once the plan is applied."""
+    """The history of every namespace that the plan concerns, from before the plan is applied."""
     searched: frozenset[ObjectLocation] = frozenset()
-    """The objects for whose copies the history was searched: those of steps, and absent needs."""
+    """The objects whose copies were looked for: those with a step, and absent ones they need."""
     fully_recorded: frozenset[str] = frozenset()
-    """The selected namespaces of whose deletion the operator has found the record complete."""
+    """The selected namespaces for which the operator has confirmed that no copy is missing."""
     blockers: Blockers = Blockers()
     left_deleted: Mapping[ObjectLocation, HistoryEntry] = MappingProxyType({})
     """The application's cluster-scoped objects that another person has deleted (belonging.py)."""
@@ -96,7 +102,10 @@ def build_plan(context: Context, selection: Selection) -> Plan:
 
 
 def _list_later_deletions(steps: Sequence[UndoStep], history: History) -> list[HistoryEntry]:
-    """Returns the last deletion of each restored custom resource's name, if it is a successor's."""
+    """Returns the last deletions of newer objects that had a restored custom resource's name.
+
+    If a database was deleted, created again and deleted again, its data may be the second one's.
+    """
     selected = {
         step.place.key: step.deletions[-1].entry
         for step in steps
@@ -120,6 +129,7 @@ def _list_known(draft: Draft) -> frozenset[ObjectLocation]:
 
 
 def _leave_out(draft: Draft, options: UndoOptions) -> list[UndoStep]:
+    """Returns the steps that `--except` does not name. A name that matches nothing is an error."""
     known = _list_known(draft)
     for name in options.without:
         if not any(options.is_named_by(name, place) for place in known):

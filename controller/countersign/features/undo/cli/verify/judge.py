@@ -1,4 +1,7 @@
-"""Collects all findings into the verdict. The functions raise KubectlError."""
+"""Runs the checks of this folder, and collects their findings into the verdict.
+
+The findings are printed in the order in which they are collected. The functions raise KubectlError.
+"""
 
 from collections import Counter
 from collections.abc import Iterator, Sequence
@@ -107,10 +110,14 @@ def _list_limits(
         yield UndoFinding(
             "",
             FindingCause.ONLY_RECORDED,
-            "This undo covers only what was recorded: no pods, and nothing that was deleted while Countersign's webhook was down or slow.",
+            "This undo covers only what was recorded: "
+            "no pods, and nothing that was deleted while Countersign's webhook was down or slow.",
         )
     if any(record.kinds_not_copied for record in selection.records):
-        remedy = 'Recreate the objects listed under "Not restorable" from your own manifests. Pods cannot start until their Secrets exist.'
+        remedy = (
+            'Recreate the objects listed under "Not restorable" from your own manifests. '
+            "Pods cannot start until their Secrets exist."
+        )
         yield UndoFinding("", FindingCause.KINDS_NOT_COPIED, "", remedy)
     has_claims = any(result.planned.is_claim and result.is_done for result in results)
     has_more = any(step.reason is JoinReason.NEEDED for step in plan.steps)
@@ -119,5 +126,9 @@ def _list_limits(
             "",
             FindingCause.DISKS_ALONE,
             "Nothing else returns with this command, because it selects only disks.",
-            f"If workloads or Secrets are missing too, `{format_command('undo')}` and `{format_command('changes')}` list those that have copies. Apply the others from your own manifests. A database still expects its old password, so reset that if your chart generates a new one.",
+            f"If workloads or Secrets are missing too, `{format_command('undo')}` "
+            f"and `{format_command('changes')}` list those that have copies. "
+            "Apply the others from your own manifests. "
+            "A database still expects its old password, "
+            "so reset that if your chart generates a new one.",
         )
