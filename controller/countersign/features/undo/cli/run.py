@@ -1,19 +1,13 @@
-"""The one way in which `undo` restores anything. Each step has a folder:
+"""Runs one `undo`, from reading the history to the exit status.
 
-1. read the deletion records, and find the history;
-2. select what the user means;
-3. plan a step for each object, skip what the user may not do, and ask the user. With --dry-run, try
-   the steps, and end here;
-4. apply the steps;
-5. verify them, by reading back the objects and what they need. That gives the verdict;
-6. report the verdict;
-7. with --wait, add to the verdict whether the workloads get ready.
+Every form of the command restores through `undo_changes`, whether the user names a namespace, a
+disk or all changes of an agent. So all of them get the same checks and questions.
 """
 
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from datetime import datetime
 from functools import partial
-from typing import Final
+from typing import NamedTuple
 
 from countersign.cli.cluster.kubectl import KubectlClient, run_concurrently
 from countersign.cli.console.open_access import print_open_access
@@ -24,7 +18,6 @@ from countersign.features.undo.cli.apply.foresight import skip_infeasible_steps
 from countersign.features.undo.cli.apply.journal import UndoJournal
 from countersign.features.undo.cli.apply.records import check_permission
 from countersign.features.undo.cli.apply.trial import try_plan
-from countersign.features.undo.cli.apply.writer import overwrites
 from countersign.features.undo.cli.context import Context, UndoOptions
 from countersign.features.undo.cli.gather import gather_selection
 from countersign.features.undo.cli.history_health import (
@@ -59,131 +52,147 @@ from countersign.features.undo.cli.report.plan import PlanDetails, print_plan
 from countersign.features.undo.cli.select.advice import suggest_authors, suggest_matching_filters
 from countersign.features.undo.cli.select.arguments import add_possible_causes
 from countersign.features.undo.cli.select.deletions import list_records_named
-from countersign.features.undo.cli.select.evictions import find_evicted_users
 from countersign.features.undo.cli.select.selection import Selection, SelectionKind
-from countersign.features.undo.cli.verify.answers import warn_of_unclear_answers
-from countersign.features.undo.cli.verify.coverage import find_missed_deletions
 from countersign.features.undo.cli.verify.custom_resources import (
-    find_data_left_to_controllers,
-    list_warnings_of_steps,
     warn_of_reverted_values,
 )
-from countersign.features.undo.cli.verify.deployed import find_undeployed
-from countersign.features.undo.cli.verify.empty_disks import find_empty_stateful_sets
-from countersign.features.undo.cli.verify.gaps import find_gaps, find_successors_without_copies
-from countersign.features.undo.cli.verify.judge import forecast, judge, judge_readiness
+from countersign.features.undo.cli.verify.judge import (
+    check_history,
+    forecast,
+    judge,
+    judge_readiness,
+    list_plan_findings,
+)
 from countersign.features.undo.cli.verify.others import excuse_objects_gone_again
-from countersign.features.undo.cli.verify.outside import find_lost_objects_of_definitions
 from countersign.features.undo.cli.verify.reruns import format_rerun
 from countersign.features.undo.cli.verify.steps import StepResult, explain_obstacles, verify_steps
-from countersign.features.undo.cli.verify.stuck import explain_stuck_deletion
-from countersign.features.undo.cli.verify.unrecorded import find_unrecorded_namespace
-from countersign.features.undo.cli.verify.verdict import FindingCause, UndoFinding, UndoVerdict
+from countersign.features.undo.cli.verify.verdict import FindingReason, UndoFinding, UndoVerdict
 from countersign.features.undo.cli.waiting import wait_for_blockers
 from countersign.features.undo.history.entry import ObjectLocation
 from countersign.kube.errors import CountersignError
 
-_NOT_REVERSIBLE: Final = UndoFinding(
-    "",
-    FindingCause.NOT_MARKED,
-    "Warning: this undo cannot be reversed, "
-    "because you may not save what it overwrites in the history.",
-    "If a cluster administrator runs it, it can be.",
-)
+
+class _Outcome(NamedTuple):
+    results: Sequence[StepResult]
+    verdict: UndoVerdict
 
 
 def undo_changes(
     cluster: KubectlClient,
     terminal: Terminal,
-    wanted: HistoryFilter,
+    history_filter: HistoryFilter,
     now: datetime,
     options: UndoOptions,
 ) -> int:
-    """Returns the verdict's exit status. Raises CountersignError."""
-    # 1.
-    context = _open_context(cluster, terminal, wanted, now, options)
-    # 2.
-    # Progress begins only now, so that it does not cover the prompt of a login.
+    """Undoes the changes that the filter selects, and returns the exit status.
+
+    1. Read the deletion records, and find the history.
+    2. Select what the user means, and wait until those deletions have finished.
+    3. Plan a step for each object. If the plan had to wait for finalizers, plan again.
+    4. Take out the steps that should not or cannot run, so that the plan does not promise them.
+    5. Check whether the history is complete. Only then does an empty selection mean success.
+    6. Find what the plan will not restore, so that the user reads it before they agree.
+    7. Carry the plan out, or with --dry-run only try it. Both give a verdict.
+
+    Raises CountersignError.
+    """
+    # Step 1: read
+    context = _open_context(cluster, terminal, history_filter, now, options)
+
+    # Step 2: select. Progress begins only here, so that it does not cover the prompt of a login.
     terminal.set_progress("Reading the history ...")
-    selection = gather_selection(context, wanted)
-    invalid = describe_invalid_entries(context.reader.store, selection.history)
-    _warn(terminal, read_history_write_error(cluster), invalid)
+    selection = gather_selection(context, history_filter)
+    invalid_entries = describe_invalid_entries(context.reader.store, selection.history)
+    _warn(terminal, read_history_write_error(cluster), invalid_entries)
     if selection.causes:  # Selecting may have waited for the records of volumes.
         context = context._replace(records=list_deletion_records(cluster))
-    # 3.
+
+    # Step 3: plan
     terminal.set_progress("Comparing the history with the cluster ...")
     plan = build_plan(context, selection)
     if not selection.unfinished and wait_for_blockers(context, plan):
-        # Their operator may have deleted more with them, such as their PVCs.
+        # The operator that ran the finalizers may have deleted more objects, such as PVCs.
         context = context._replace(records=list_deletion_records(cluster))
         selection = selection._replace(history=context.reader.read(selection.history.scope))
         plan = build_plan(context, selection)
-    plan, retired = excuse_objects_gone_again(wanted, plan)
+
+    # Step 4: take out steps
+    plan, gone_again = excuse_objects_gone_again(history_filter, plan)
     plan, may_save = skip_infeasible_steps(context, selection, plan)
-    evicted = find_evicted_users(context, plan.history, wanted, plan.changes, selection.records)
-    unrecorded = list(find_unrecorded_namespace(context, plan.history, wanted))
-    missed, has_evidence = find_missed_deletions(context, wanted, selection, plan)
-    unrecorded += missed
-    selection = selection._replace(has_evidence=has_evidence)
-    if not (plan.changes or selection.records or evicted):
-        if wanted.names:
-            raise add_possible_causes(context, wanted, build_unknown_name_error(wanted.names[0]))
-        authors = suggest_authors(context.reader, plan.history, wanted) if wanted.by else None
-        terminal.print_line(
-            authors or suggest_matching_filters(context.reader, plan.history, wanted.namespace)
-        )
-        if wanted.by and wanted.since:
-            terminal.print_line(
-                f"To list the recorded deletions with their usernames, "
-                f"run: {format_command('undo')}"
-            )
-        if not unrecorded:
+
+    # Step 5: check the history
+    history_check = check_history(context, history_filter, selection, plan)
+    selection = selection._replace(has_evidence=history_check.has_evidence)
+    if not (plan.changes or selection.records or history_check.evicted_users):
+        _explain_empty_selection(context, history_filter, plan)
+        if not history_check.findings:
             return 0
-    gaps = find_gaps(selection, plan.steps, context.records, evicted)
-    gaps += find_data_left_to_controllers(context, wanted, plan)
-    gaps += list_warnings_of_steps([step for step in plan.steps if step.writes], plan.names)
-    gaps += [*unrecorded, *retired]
-    gaps += find_successors_without_copies(cluster, selection, plan)
-    gaps += find_lost_objects_of_definitions(plan)
-    gaps += find_empty_stateful_sets(context, plan)
-    gaps += find_undeployed(context, plan)
-    gaps += warn_of_unclear_answers(options, plan)
-    if plan.blockers.held:
-        gaps.append(explain_stuck_deletion(context, plan.blockers.held))
-    if not may_save and any(map(overwrites, plan.steps)):
-        gaps.append(_NOT_REVERSIBLE)
+
+    # Step 6: find what will not be restored
+    findings = list_plan_findings(
+        context,
+        history_filter,
+        selection,
+        plan,
+        history_check=history_check,
+        gone_again=gone_again,
+        may_save=may_save,
+    )
+
+    # Step 7: carry out
     if options.dry_run:
-        verdict = _forecast_undo(context, selection, plan, gaps)
+        verdict = _forecast_undo(context, selection, plan, findings)
     else:
         journal = UndoJournal(cluster, context.reader.store, plan, may_write=may_save)
-        verdict = _carry_out_undo(context, selection, plan, gaps, journal)
-    print_next_steps(terminal, verdict, partial(format_rerun, context, wanted, plan, verdict))
+        verdict = _carry_out_undo(context, selection, plan, findings, journal)
+    format_next_command = partial(format_rerun, context, history_filter, plan, verdict)
+    print_next_steps(terminal, verdict, format_next_command)
     return verdict.exit_status
+
+
+def _explain_empty_selection(context: Context, history_filter: HistoryFilter, plan: Plan) -> None:
+    """Suggests filters that would match. Raises CountersignError if the user gave a name."""
+    if history_filter.names:
+        error = build_unknown_name_error(history_filter.names[0])
+        raise add_possible_causes(context, history_filter, error)
+    advice = None
+    if history_filter.by:
+        advice = suggest_authors(context.reader, plan.history, history_filter)
+    if not advice:
+        advice = suggest_matching_filters(context.reader, plan.history, history_filter.namespace)
+    context.terminal.print_line(advice)
+    if history_filter.by and history_filter.since:
+        context.terminal.print_line(
+            f"To list the recorded deletions with their usernames, run: {format_command('undo')}"
+        )
 
 
 def _carry_out_undo(
     context: Context,
     selection: Selection,
     plan: Plan,
-    gaps: Sequence[UndoFinding],
+    plan_findings: Sequence[UndoFinding],
     journal: UndoJournal,
 ) -> UndoVerdict:
-    """What is known to fall short is said before the question, and not again."""
+    """Asks the user, applies the plan, and prints the verdict."""
     terminal = context.terminal
+
+    # Show the plan with all that is known to fall short, and ask.
     check_permission(context, plan.records)
     _show_plan(context, selection, plan)
-    known = [*explain_obstacles(plan.steps, plan.names), *gaps]
-    print_findings(terminal, known)
+    early_findings = [*explain_obstacles(plan.steps, plan.names), *plan_findings]
+    print_findings(terminal, early_findings)
     if plan.has_work:
         print_who_can_do_more(terminal, plan)
         plan = confirm_plan(context, selection, plan)
-    # 4. and 5.
-    results, verdict = _apply_and_verify(context, selection, plan, gaps, journal)
-    # 6.
-    said = set(known)
-    print_findings(terminal, [finding for finding in verdict.findings if finding not in said])
+
+    # Apply the plan, and report only the findings that the user has not read yet.
+    results, verdict = _apply_and_verify(context, selection, plan, plan_findings, journal)
+    printed = set(early_findings)
+    print_findings(terminal, [finding for finding in verdict.findings if finding not in printed])
     print_verdict(terminal, selection, plan, verdict)
-    # 7.
+
+    # Waiting for the workloads comes last, because it can take minutes.
     if context.options.wait is not None:
         verdict = judge_readiness(context, verdict, results, context.options.wait)
         print_readiness(terminal, verdict, context.options.wait)
@@ -191,13 +200,14 @@ def _carry_out_undo(
 
 
 def _forecast_undo(
-    context: Context, selection: Selection, plan: Plan, gaps: Sequence[UndoFinding]
+    context: Context, selection: Selection, plan: Plan, plan_findings: Sequence[UndoFinding]
 ) -> UndoVerdict:
-    """Returns the verdict that the same command would have with --yes."""
+    """Prints and returns the verdict that the same command would have with --yes."""
     context.terminal.set_progress("Trying the plan in a dry run ...")
-    plan, untried = try_plan(context, confirm_plan(context, selection, plan))
-    counted = plan._replace(steps=count_stopped_as_replaced(plan.steps))
-    verdict = forecast(context, selection, counted, gaps, untried)
+    plan = confirm_plan(context, selection, plan)
+    plan, untried = try_plan(context, plan)
+    plan_to_judge = plan._replace(steps=count_stopped_as_replaced(plan.steps))
+    verdict = forecast(context, selection, plan_to_judge, plan_findings, untried)
     _show_plan(context, selection, plan)
     check_permission(context, plan.records)
     print_findings(context.terminal, verdict.findings)
@@ -208,7 +218,7 @@ def _forecast_undo(
 def _open_context(
     cluster: KubectlClient,
     terminal: Terminal,
-    wanted: HistoryFilter,
+    history_filter: HistoryFilter,
     now: datetime,
     options: UndoOptions,
 ) -> Context:
@@ -216,9 +226,9 @@ def _open_context(
         lambda: list_deletion_records(cluster, terminal), lambda: find_history_store(cluster)
     )
     # A rollback to a chart without the history removes the ClusterRoleBinding by which we find the
-    # history, but not its entries. A record with the key `history` proves that there was one.
-    if not store.is_installed and len(wanted.names) == 1:
-        for record in list_records_named(records, wanted.qualify(wanted.names[0])):
+    # history, but not its entries. A record with a `scope` proves that there was a history.
+    if not store.is_installed and len(history_filter.names) == 1:
+        for record in list_records_named(records, history_filter.qualify(history_filter.names[0])):
             if record.scope:
                 store = HistoryStore(record.own_namespace)
     if options.without or options.allow:
@@ -231,8 +241,8 @@ def _show_plan(context: Context, selection: Selection, plan: Plan) -> None:
     has_reverts = any(step.action is UndoAction.REVERT for step in plan.steps)
     if selection.kind is SelectionKind.CHANGES and has_reverts:
         requests = list_executed_requests(context.cluster)
-    named = selection.records if selection.kind is SelectionKind.DELETION else ()
-    volumes = read_volumes_of(context.cluster, named)
+    named_records = selection.records if selection.kind is SelectionKind.DELETION else ()
+    volumes = read_volumes_of(context.cluster, named_records)
     outages = find_outages(context.cluster, plan.steps, replace=context.options.replace)
     details = PlanDetails(
         context.now, context.records, requests, volumes, outages, context.options.dry_run
@@ -247,9 +257,9 @@ def _apply_and_verify(
     context: Context,
     selection: Selection,
     plan: Plan,
-    gaps: Sequence[UndoFinding],
+    plan_findings: Sequence[UndoFinding],
     journal: UndoJournal,
-) -> tuple[list[StepResult], UndoVerdict]:
+) -> _Outcome:
     """Writes the plan, and reads the objects back.
 
     Even after an error or Ctrl-C, it prints the command that reverses what it has done.
@@ -257,7 +267,7 @@ def _apply_and_verify(
     terminal = context.terminal
     failed: dict[ObjectLocation, UndoStep] = {}
     unsettled: set[ObjectLocation] = set()
-    known = list(gaps)
+    findings = list(plan_findings)
     try:
         if plan.has_work:
             terminal.set_progress("Applying the plan ...")
@@ -266,20 +276,11 @@ def _apply_and_verify(
         results = verify_steps(context, count_stopped_as_replaced(plan.steps), failed, unsettled)
         is_marked = journal.mark_undone([result.remaining for result in results])
         if not is_marked and any(step.action is UndoAction.REVERT for step in plan.steps):
-            description = f"Warning: the changes could not be marked as undone: {journal.fault}."
-            remedy = (
-                "If somebody makes the same changes later, this command would revert those too."
-            )
-            known.append(UndoFinding("", FindingCause.NOT_MARKED, description, remedy))
+            findings.append(_build_not_marked_warning(journal))
         terminal.set_progress("Checking what the restored objects need ...")
-        return results, judge(context, selection, plan, results, known)
+        return _Outcome(results, judge(context, selection, plan, results, findings))
     except (KeyboardInterrupt, SystemExit, CountersignError) as error:
-        said = {step.place for step in plan.steps if step.action is UndoAction.CANNOT}
-        unsaid = [step for place, step in failed.items() if place not in said]
-        print_findings(terminal, list(explain_obstacles(unsaid, plan.names)))
-        # The next run finds these reverts done, and so would not warn.
-        begun = [step for step in plan.steps if step.place not in failed]
-        print_findings(terminal, list(warn_of_reverted_values(begun, plan.names)))
+        _print_unfinished_steps(terminal, plan, failed)
         if not isinstance(error, CountersignError):
             _warn(
                 terminal, "This undo is not complete. To continue it, run the same command again."
@@ -293,6 +294,28 @@ def _apply_and_verify(
             )
 
 
+def _build_not_marked_warning(journal: UndoJournal) -> UndoFinding:
+    return UndoFinding(
+        subject="",
+        reason=FindingReason.NOT_MARKED,
+        description=f"Warning: the changes could not be marked as undone: {journal.fault}.",
+        remedy="If somebody makes the same changes later, this command would revert those too.",
+    )
+
+
+def _print_unfinished_steps(
+    terminal: Terminal, plan: Plan, failed: Mapping[ObjectLocation, UndoStep]
+) -> None:
+    """Prints the failures and warnings of a run that ends without a verdict."""
+    shown_with_plan = {step.place for step in plan.steps if step.action is UndoAction.CANNOT}
+    new_failures = [step for place, step in failed.items() if place not in shown_with_plan]
+    print_findings(terminal, list(explain_obstacles(new_failures, plan.names)))
+    # The next run finds these reverts done, and so would not warn.
+    maybe_applied = [step for step in plan.steps if step.place not in failed]
+    print_findings(terminal, list(warn_of_reverted_values(maybe_applied, plan.names)))
+
+
 def _warn(terminal: Terminal, *warnings: str) -> None:
-    for warning in filter(None, warnings):
-        terminal.print_line(style_yellow(warning))
+    for warning in warnings:
+        if warning:
+            terminal.print_line(style_yellow(warning))

@@ -6,37 +6,113 @@ The findings are printed in the order in which they are collected. The functions
 from collections import Counter
 from collections.abc import Iterator, Sequence
 from datetime import timedelta
-from typing import Final
+from typing import Final, NamedTuple
 
 from countersign.cli.console.printed_commands import format_command
+from countersign.features.undo.cli.apply.writer import overwrites
 from countersign.features.undo.cli.context import Context
 from countersign.features.undo.cli.plan.absent import find_unmet_needs
 from countersign.features.undo.cli.plan.planner import Plan
 from countersign.features.undo.cli.plan.step import JoinReason, UndoAction
+from countersign.features.undo.cli.read.history_filter import HistoryFilter
 from countersign.features.undo.cli.read.recorded_kinds import RecordedKinds
+from countersign.features.undo.cli.select.evictions import find_evicted_users
 from countersign.features.undo.cli.select.selection import Selection, SelectionKind
+from countersign.features.undo.cli.verify.answers import warn_of_unclear_answers
+from countersign.features.undo.cli.verify.coverage import find_missed_deletions
 from countersign.features.undo.cli.verify.custom_resources import (
+    find_data_left_to_controllers,
     list_warnings_of_steps,
     warn_of_reverted_values,
 )
+from countersign.features.undo.cli.verify.deployed import find_undeployed
+from countersign.features.undo.cli.verify.empty_disks import find_empty_stateful_sets
+from countersign.features.undo.cli.verify.gaps import find_gaps, find_successors_without_copies
 from countersign.features.undo.cli.verify.needs import explain_unmet_needs, verify_needs
 from countersign.features.undo.cli.verify.others import find_other_deletions
-from countersign.features.undo.cli.verify.outside import find_absent_services, find_silent_webhooks
+from countersign.features.undo.cli.verify.outside import (
+    find_absent_services,
+    find_lost_objects_of_definitions,
+    find_silent_webhooks,
+)
 from countersign.features.undo.cli.verify.readiness import list_unawaited, wait_for_readiness
 from countersign.features.undo.cli.verify.restarts import find_stale_pods
 from countersign.features.undo.cli.verify.steps import StepResult, explain_obstacles
-from countersign.features.undo.cli.verify.verdict import FindingCause, UndoFinding, UndoVerdict
+from countersign.features.undo.cli.verify.stuck import explain_stuck_deletion
+from countersign.features.undo.cli.verify.unrecorded import find_unrecorded_namespace
+from countersign.features.undo.cli.verify.verdict import FindingReason, UndoFinding, UndoVerdict
 from countersign.features.undo.history.entry import ObjectLocation
 from countersign.kube.words import format_truncated_list
 
 _MAX_LISTED: Final = 5
+_NOT_REVERSIBLE: Final = UndoFinding(
+    subject="",
+    reason=FindingReason.NOT_MARKED,
+    description="Warning: this undo cannot be reversed, "
+    "because you may not save what it overwrites in the history.",
+    remedy="If a cluster administrator runs it, it can be.",
+)
+
+
+class HistoryCheck(NamedTuple):
+    """What the history may lack of the changes that the user has selected."""
+
+    evicted_users: Sequence[str]
+    """The users whose evicted entries may belong to the selection."""
+    findings: Sequence[UndoFinding]
+    """The namespaces and times in which deletions may not have been recorded."""
+    has_evidence: bool
+    """Whether it is known, for all of the selection's time, if the webhook was recording."""
+
+
+def check_history(
+    context: Context, history_filter: HistoryFilter, selection: Selection, plan: Plan
+) -> HistoryCheck:
+    evicted_users = find_evicted_users(
+        context, plan.history, history_filter, plan.changes, selection.records
+    )
+    unrecorded = list(find_unrecorded_namespace(context, plan.history, history_filter))
+    missed, has_evidence = find_missed_deletions(context, history_filter, selection, plan)
+    return HistoryCheck(evicted_users, [*unrecorded, *missed], has_evidence)
+
+
+def list_plan_findings(
+    context: Context,
+    history_filter: HistoryFilter,
+    selection: Selection,
+    plan: Plan,
+    *,
+    history_check: HistoryCheck,
+    gone_again: Sequence[UndoFinding],
+    may_save: bool,
+) -> list[UndoFinding]:
+    """Returns the findings that are known before the plan is applied, except steps' obstacles.
+
+    `gone_again` warns of objects that were deleted again after an earlier undo. `may_save` says
+    whether the user may save in the history what this undo overwrites.
+    """
+    findings = find_gaps(selection, plan.steps, context.records, history_check.evicted_users)
+    findings += find_data_left_to_controllers(context, history_filter, plan)
+    findings += list_warnings_of_steps([step for step in plan.steps if step.writes], plan.names)
+    findings += history_check.findings
+    findings += gone_again
+    findings += find_successors_without_copies(context.cluster, selection, plan)
+    findings += find_lost_objects_of_definitions(plan)
+    findings += find_empty_stateful_sets(context, plan)
+    findings += find_undeployed(context, plan)
+    findings += warn_of_unclear_answers(context.options, plan)
+    if plan.blockers.held:
+        findings.append(explain_stuck_deletion(context, plan.blockers.held))
+    if not may_save and any(overwrites(step) for step in plan.steps):
+        findings.append(_NOT_REVERSIBLE)
+    return findings
 
 
 def forecast(
     context: Context,
     selection: Selection,
     plan: Plan,
-    gaps: Sequence[UndoFinding],
+    plan_findings: Sequence[UndoFinding],
     untried: Sequence[ObjectLocation],
 ) -> UndoVerdict:
     """Returns the verdict of a dry run. It assumes that the `untried` writes succeed."""
@@ -44,15 +120,18 @@ def forecast(
     findings = [
         *explain_obstacles(plan.steps, plan.names),
         *find_absent_services(context, plan, plan.steps),
-        *gaps,
+        *plan_findings,
         *warn_of_reverted_values(plan.steps, plan.names),
         *explain_unmet_needs(context, plan, unmet),
         *find_other_deletions(context, selection, plan),
     ]
     if untried:
-        names = format_truncated_list(list(map(plan.names.describe, untried)), _MAX_LISTED)
+        untried_names = [plan.names.describe(place) for place in untried]
+        names = format_truncated_list(untried_names, _MAX_LISTED)
         description = f"Not tried, because earlier steps must come first: {names}."
-        findings.append(UndoFinding(names, FindingCause.NOT_TRIED, description))
+        findings.append(
+            UndoFinding(subject=names, reason=FindingReason.NOT_TRIED, description=description)
+        )
     writes = [step for step in plan.steps if step.writes and not step.obstacles]
     deleted = sum(step.action is UndoAction.DELETE for step in writes)
     return UndoVerdict(findings, restored=len(writes) - deleted, deleted=deleted)
@@ -63,15 +142,15 @@ def judge(
     selection: Selection,
     plan: Plan,
     results: Sequence[StepResult],
-    known: Sequence[UndoFinding],
+    earlier_findings: Sequence[UndoFinding],
 ) -> UndoVerdict:
-    """Returns the verdict on the applied plan. `known` are the findings from earlier stages."""
+    """Returns the verdict on the applied plan."""
     remaining = [result.remaining for result in results]
-    with_new_warning = [result.remaining for result in results if not result.planned.warning]
+    not_yet_warned = [result.remaining for result in results if not result.planned.warning]
     findings = list(explain_obstacles(remaining, plan.names))
     findings += find_absent_services(context, plan, remaining)
-    findings += known
-    findings += list_warnings_of_steps(with_new_warning, plan.names)
+    findings += earlier_findings
+    findings += list_warnings_of_steps(not_yet_warned, plan.names)
     applied = [result.planned for result in results if not result.has_failed]
     findings += warn_of_reverted_values(applied, plan.names)
     unmet = verify_needs(RecordedKinds(context.reader, plan.history), plan.steps)
@@ -108,9 +187,9 @@ def _list_limits(
     has_copies = any(change.selected and change.entry.always for change in plan.changes)
     if is_anything_back and has_copies and not selection.has_evidence:
         yield UndoFinding(
-            "",
-            FindingCause.ONLY_RECORDED,
-            "This undo covers only what was recorded: "
+            subject="",
+            reason=FindingReason.ONLY_RECORDED,
+            description="This undo covers only what was recorded: "
             "no pods, and nothing that was deleted while Countersign's webhook was down or slow.",
         )
     if any(record.kinds_not_copied for record in selection.records):
@@ -118,15 +197,17 @@ def _list_limits(
             'Recreate the objects listed under "Not restorable" from your own manifests. '
             "Pods cannot start until their Secrets exist."
         )
-        yield UndoFinding("", FindingCause.KINDS_NOT_COPIED, "", remedy)
-    has_claims = any(result.planned.is_claim and result.is_done for result in results)
-    has_more = any(step.reason is JoinReason.NEEDED for step in plan.steps)
-    if selection.kind is SelectionKind.DISKS and has_claims and not has_more:
         yield UndoFinding(
-            "",
-            FindingCause.DISKS_ALONE,
-            "Nothing else returns with this command, because it selects only disks.",
-            f"If workloads or Secrets are missing too, `{format_command('undo')}` "
+            subject="", reason=FindingReason.KINDS_NOT_COPIED, description="", remedy=remedy
+        )
+    has_claims = any(result.planned.is_claim and result.is_done for result in results)
+    has_other_objects = any(step.reason is JoinReason.NEEDED for step in plan.steps)
+    if selection.kind is SelectionKind.DISKS and has_claims and not has_other_objects:
+        yield UndoFinding(
+            subject="",
+            reason=FindingReason.DISKS_ALONE,
+            description="Nothing else returns with this command, because it selects only disks.",
+            remedy=f"If workloads or Secrets are missing too, `{format_command('undo')}` "
             f"and `{format_command('changes')}` list those that have copies. "
             "Apply the others from your own manifests. "
             "A database still expects its old password, "
