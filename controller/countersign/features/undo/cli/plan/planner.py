@@ -16,7 +16,7 @@ from countersign.features.undo.cli.plan.draft import Draft
 from countersign.features.undo.cli.plan.finalizers import Blockers, hold_back_operators
 from countersign.features.undo.cli.plan.joins import join_objects
 from countersign.features.undo.cli.plan.losses import add_questions
-from countersign.features.undo.cli.plan.notes import StepCause
+from countersign.features.undo.cli.plan.notes import NoteReason
 from countersign.features.undo.cli.plan.relink import plan_links_to_owners
 from countersign.features.undo.cli.plan.step import UndoAction, UndoStep, name_objects
 from countersign.features.undo.cli.plan.unreadable import skip_dependents_of_failed_reads
@@ -65,39 +65,57 @@ class Plan(NamedTuple):
 
 
 def build_plan(context: Context, selection: Selection) -> Plan:
+    """Returns the plan for a selection, which it builds in five passes.
+
+    1. Give a step to each selected object, and to each object that must return with it.
+    2. Leave out what `--except` names, and skip what is still being deleted. This comes early,
+       because the later passes must know which objects will really return.
+    3. Adapt single steps to the other steps and to today's cluster.
+    4. Skip the steps that could do harm. This follows pass 3, which can add writes.
+    5. Add questions and warnings. This comes last, so that nobody is asked about a skipped step.
+    """
     if not (selection.changes or selection.records or selection.causes):
-        return Plan((), (), (), selection.history)
+        return Plan(steps=(), records=(), changes=(), history=selection.history)
+
+    # Pass 1: gather the objects
     draft = join_objects(context, selection)
     draft = draft._replace(steps=mark_parts(draft.steps))
-    steps = _leave_out(draft, context.options)
+
+    # Pass 2: leave out
+    steps = _drop_excepted_steps(draft, context.options)
     for index, step in enumerate(steps):
         if step.place in selection.unfinished:
-            steps[index] = step.skip(StepCause.STILL_DELETING.of(selection.unfinished[step.place]))
-    history = _cover_draft(context, draft)
+            steps[index] = step.skip(NoteReason.STILL_DELETING.of(selection.unfinished[step.place]))
+
+    # Pass 3: adapt
+    history = _read_history_of_draft(context, draft)
     steps = plan_links_to_owners(steps, history)
     steps = [excuse_autoscaled_replicas(context.cluster, step, steps) for step in steps]
     steps = [leave_default_to_successor(context.cluster, step, steps) for step in steps]
+
+    # Pass 4: skip what could do harm
     steps = skip_dependents_of_failed_reads(steps)
     steps, blockers = hold_back_operators(context, draft, steps)
     steps = refuse_replacements_that_lose_claims(context.cluster, steps)
-    exempt = context.reader.store.exempt_finalizers
-    later = context.reader.load_bodies(history, _list_later_deletions(steps, history))
-    steps = add_questions(LiveOwnership(context.cluster), steps, exempt, later)
+
+    # Pass 5: ask. A step has only one question, and one about data goes before an add-on's.
+    exempt_finalizers = context.reader.store.exempt_finalizers
+    later_deletions = context.reader.load_bodies(history, _list_later_deletions(steps, history))
+    steps = add_questions(LiveOwnership(context.cluster), steps, exempt_finalizers, later_deletions)
     steps = check_add_ons(context.cluster, steps)
-    records = selection.records
-    if selection.kind is not SelectionKind.DELETION:
-        records = _select_undone_records(records, steps)
-    complete = frozenset(record.target.name for record in selection.records if _is_complete(record))
+
     return Plan(
-        steps,
-        records,
-        draft.changes,
-        history,
-        _list_known(draft),
-        complete,
-        blockers,
-        draft.left_deleted,
-        name_objects(draft.steps),
+        steps=steps,
+        records=_select_undone_records(selection, steps),
+        changes=draft.changes,
+        history=history,
+        searched=_list_searched_objects(draft),
+        fully_recorded=frozenset(
+            record.target.name for record in selection.records if _is_fully_recorded(record)
+        ),
+        blockers=blockers,
+        left_deleted=draft.left_deleted,
+        names=name_objects(draft.steps),
     )
 
 
@@ -114,25 +132,27 @@ def _list_later_deletions(steps: Sequence[UndoStep], history: History) -> list[H
     latest = dict(selected)
     scope = build_scope(entry.place.effective_namespace for entry in selected.values())
     for entry in history.list_entries(scope):
-        if entry.operation == DELETE and entry.at > latest.get(entry.place.key, entry).at:
-            latest[entry.place.key] = entry
+        key = entry.place.key
+        if entry.operation == DELETE and key in latest and entry.at > latest[key].at:
+            latest[key] = entry
     return [entry for key, entry in latest.items() if entry.uid != selected[key].uid]
 
 
-def _is_complete(record: DeletionRecord) -> bool:
+def _is_fully_recorded(record: DeletionRecord) -> bool:
+    """Whether the operator has found a copy of every object of the record's namespace."""
     is_checked = bool(record.scope and record.inventory) and not record.awaits_check
     return record.is_namespace and is_checked and not (record.lost or record.kinds_not_copied)
 
 
-def _list_known(draft: Draft) -> frozenset[ObjectLocation]:
+def _list_searched_objects(draft: Draft) -> frozenset[ObjectLocation]:
     return draft.needed.union(draft.left_deleted, (step.place for step in draft.steps))
 
 
-def _leave_out(draft: Draft, options: UndoOptions) -> list[UndoStep]:
+def _drop_excepted_steps(draft: Draft, options: UndoOptions) -> list[UndoStep]:
     """Returns the steps that `--except` does not name. A name that matches nothing is an error."""
-    known = _list_known(draft)
+    searched = _list_searched_objects(draft)
     for name in options.without:
-        if not any(options.is_named_by(name, place) for place in known):
+        if not any(options.is_named_by(name, place) for place in searched):
             raise CountersignError(
                 f"--except {name!a} matches none of the selected objects, so nothing was changed. "
                 "Correct the name: the plan without --except lists the objects."
@@ -141,19 +161,23 @@ def _leave_out(draft: Draft, options: UndoOptions) -> list[UndoStep]:
 
 
 def _select_undone_records(
-    records: Sequence[DeletionRecord], steps: Sequence[UndoStep]
-) -> list[DeletionRecord]:
-    """Returns the records of which the steps restore something."""
+    selection: Selection, steps: Sequence[UndoStep]
+) -> Sequence[DeletionRecord]:
+    """Returns the record that the user has named, or else those of which something is restored."""
+    if selection.kind is SelectionKind.DELETION:
+        return selection.records
     undone = []
     for step in steps:
         if step.writes:
             undone += [change.entry for change in step.changes]
-    return [record for record in records if any(map(record.includes, undone))]
+    return [
+        record for record in selection.records if any(record.includes(entry) for entry in undone)
+    ]
 
 
-def _cover_draft(context: Context, draft: Draft) -> History:
+def _read_history_of_draft(context: Context, draft: Draft) -> History:
     """Returns the draft's history, widened to every namespace that the plan concerns."""
-    namespaces = {place.effective_namespace for place in _list_known(draft)}
+    namespaces = {place.effective_namespace for place in _list_searched_objects(draft)}
     namespaces.update(change.entry.place.effective_namespace for change in draft.changes)
     for record in draft.selection.records:
         namespaces.update(record.namespaces)
