@@ -2,6 +2,7 @@
 
 It also records what approved deletions remove, and every deletion under `recordDeletions: Always`.
 Start with `entry.py`, which has the stored format of an entry, and then with `recorder.py`.
+A *webhook entry* is something else: one item of `webhooks` in a webhook configuration.
 
 The webhook records a write in four steps:
 
@@ -9,21 +10,24 @@ The webhook records a write in four steps:
    /validate or /rules, which then call the recorder themselves.
 2. `recorder.py` decides whether it is recorded; `kinds.py` says what never is. If an agent destroys
    what it did not create (`destruction.py`, `creations.py`), `copy_rule.py` requires a stored copy.
+   `object_limits.py` keeps agents from writing objects that could not be copied.
 3. `drafts.py` builds the entry. Its body (`bodies.py`) has the deleted object, or the changed
-   fields (`fields.py`). For a deleted CRD, `crd_objects.py` copies its objects too.
+   fields (`fields.py`). For a deleted CRD, `crd_objects.py` copies its objects (`crd_limits.py`).
 4. `entry_writer.py` writes the ConfigMap, and perhaps the Secret, that `storage.py` builds.
 
 `always.py` takes the place of the first two steps for `recordDeletions: Always`, and for what
-operators delete beside an approved deletion (`operator_scope.py`). These deletions never wait
-long, so `coverage.py` keeps evidence of when copies may have been missed.
+operators delete beside an approved deletion (`always_routes.py`). `always_scope.py` and
+`operator_scope.py` choose the namespaces. These deletions never wait long, so `coverage.py` and the
+`coverage_*.py` files keep evidence of when copies may have been missed.
 
 The operator keeps the history working. `webhook_reconciler.py` writes the configuration that sends
 writes to the webhook (`webhook_configuration.py`), and `health.py` tests that the store works.
 `pruner.py` deletes expired entries and those that `eviction.py` selects, which spares the first
 copies (`shares.py`). `admission_objects.py` copies the kinds that no webhook sees.
+`label_writes.py` looks up for reviewers which labels agents have changed.
 
 The plugin's `undo` reads the entries back. `validation.py` checks their shape, `evidence.py` works
 out which were really stored, and `manifests.py` turns a copy into an object that can be created.
 `cascades.py` and `approved_deletions.py` say which entries belong to one deletion, and
-`inventory.py` shows which are missing.
+`inventory.py` shows which are missing. `kind_names.py` names the kind of a resource.
 """

@@ -4,9 +4,9 @@ The API server sends these kinds to no webhook, so the operator copies them from
 does not learn who deleted them. Only the leader watches, so a deletion is missed while there is
 none.
 
-Some controllers delete their configuration at each restart. Its copy is written at once all the
-same, and erased when the object returns. A new leader does that too, since it goes by what is
-stored.
+Some controllers delete their configuration at each restart. The operator still writes the copy at
+once, and erases it if the object is created again within a minute. A new leader also erases such
+copies, since it works from the stored entries.
 """
 
 import zlib
@@ -52,7 +52,7 @@ _OUR_OWNERS: Final = (("ClusterRole", OWNER_CLUSTER_ROLE), ("ClusterRole", NAME)
 class _WatchedObject(NamedTuple):
     created: datetime | None
     compressed: bytes
-    """Empty if it is Countersign's own."""
+    """The object as compressed JSON, or empty if the object is Countersign's own."""
 
 
 class _Deletion(NamedTuple):
@@ -61,9 +61,10 @@ class _Deletion(NamedTuple):
 
 
 class AdmissionObjectCopyReconciler:
-    """`namespace` is Countersign's own. `wake` starts the next reconcile.
+    """Writes an entry for each admission object that the watches report as deleted.
 
-    Call `handle_config_map_event` for each watch event on the history's ConfigMaps.
+    `namespace` is Countersign's own. `wake` starts the next reconcile. Call
+    `handle_config_map_event` for each watch event on the history's ConfigMaps.
     """
 
     def __init__(
@@ -134,7 +135,7 @@ class AdmissionObjectCopyReconciler:
     async def _write_copy(
         self, place: ObjectLocation, deletion: _Deletion, snapshot: Snapshot
     ) -> None:
-        """If another attempt may succeed, queue the deletion again, and raise ApiError."""
+        """Write the deletion's entry. If a retry may help, queue it again and raise ApiError."""
         request = Request(
             uid="",
             operation=Operation.DELETE,

@@ -1,6 +1,6 @@
 """Records the deletions in environments with `recordDeletions: Always`, whoever makes them.
 
-They arrive through webhook entries of their own, which fail open, and they are always allowed.
+These deletions arrive through webhook entries of their own, which fail open and never deny.
 Their writes have a queue of their own, so that a large prune delays no copy that an agent or an
 approved deletion waits for. A copy that is lost leaves a gap in the evidence (coverage.py).
 """
@@ -39,7 +39,7 @@ _MAX_PARALLEL_WRITES: Final = 8
 _MAX_QUEUED_BYTES: Final = 24 * 2**20
 _BYTES_PER_TASK: Final = 8 * 2**10
 # Seconds, less than the API server waits (webhook_configuration.py).
-# A deletion holds a seat in the API server meanwhile, which the write of its copy may need.
+# A waiting deletion holds a seat (API Priority and Fairness), which the write of its copy may need.
 _MAX_WAIT: Final = 5.0
 _MAX_WAIT_FOR_CRD_OBJECTS: Final = 4.0
 _FAILURES_TOLERATED: Final = 30.0  # seconds
@@ -73,7 +73,11 @@ class AlwaysRecorder:
     async def record(
         self, request: Request, *, is_beside_approval: bool = False, waited: float = 0
     ) -> None:
-        """Store the copy, which slows a burst down. The review has already `waited` some seconds."""
+        """Queue the deletion's copy, and wait a few seconds at most until it is stored.
+
+        Waiting slows a burst of deletions down. `waited` is the seconds that the review has already
+        spent waiting.
+        """
         deadline = self._clock.monotonic() + _MAX_WAIT - waited
         try:
             snapshot = self._state.snapshot()
@@ -89,7 +93,7 @@ class AlwaysRecorder:
         )
         size = len(draft.body) + _BYTES_PER_TASK
         is_full = sum(self._queue.values()) + size > _MAX_QUEUED_BYTES
-        if is_full and not draft.entry.object_count:  # The copies of a CRD's objects need it.
+        if is_full and not draft.entry.object_count:  # Copied objects need their CRD's entry.
             self._report_loss(request, "too many copies are waiting to be written")
             return
         task = asyncio.create_task(self._write(draft))
@@ -148,6 +152,7 @@ class AlwaysRecorder:
             self._should_wait = True
 
     def _note_failure(self) -> None:
+        """Note a failed or slow write. Once that has gone on too long, deletions stop waiting."""
         now = self._clock.monotonic()
         if self._failing_since is None:
             self._failing_since = now

@@ -31,7 +31,8 @@ def build_deletion_router(
         connection: Connection = request.state.connection
         is_burst = connection.web.is_in_burst  # Otherwise a caller that hangs up means Ctrl-C.
         reply = await record_and_allow(review, request.state.waited)
-        # Calls that end before they get here leave no trace, so go by what happens beside them.
+        # A call that ends before it gets here leaves no trace. So assume a loss if the server
+        # recently had too many connections, or if this caller hung up during a burst.
         has_overflowed = time.monotonic() - connection.web.overflowed_at < BURST_TIMEOUT
         if has_overflowed or (is_burst and connection not in connection.web.open):
             report_loss()
@@ -41,7 +42,7 @@ def build_deletion_router(
         coverage.report_gap("the webhook did not answer every request", seconds=BURST_TIMEOUT)
 
     router = create_admission_review_router(
-        # If there is no memory for the object, its header is enough to record the loss.
+        # If there is no memory for the object, the rest of the review can record the loss.
         answer_unreadable=lambda header, _status: record_and_allow(header, BURST_TIMEOUT),
         report_loss=report_loss,
     )

@@ -10,6 +10,7 @@ from typing import Final, NamedTuple
 from countersign.api.history import get_history_namespace
 from countersign.decision.snapshot import EnvironmentIndex, Snapshot
 
+# How long a namespace stays recorded after no environment covers it any more.
 # One commit may prune a namespace together with its environment, in either order.
 _GRACE: Final = timedelta(seconds=10)
 
@@ -17,10 +18,10 @@ _GRACE: Final = timedelta(seconds=10)
 class RecordedNamespaces(NamedTuple):
     names: frozenset[str]
     is_inverted: bool = False
-    """Whether it means all namespaces except `names`."""
+    """Whether all namespaces except `names` are recorded, instead of only `names`."""
 
     def select_others(self, names: frozenset[str]) -> frozenset[str]:
-        """Those of the given namespaces that are not recorded."""
+        """Return those of the given namespaces whose deletions are not always recorded."""
         return names & self.names if self.is_inverted else names - self.names
 
 
@@ -29,7 +30,10 @@ def list_unrecorded_namespaces(own_namespace: str) -> frozenset[str]:
 
 
 class AlwaysScope:
-    """A namespace that is being deleted stays in scope, even if its environment is gone."""
+    """Tracks the namespaces that an environment with `recordDeletions: Always` covers.
+
+    A namespace that is being deleted stays in scope, even if its environment is gone.
+    """
 
     def __init__(self) -> None:
         self._until: dict[str, datetime] = {}

@@ -9,7 +9,7 @@ from countersign.kube.times import parse_time
 
 
 class ApprovedDeletionScope(NamedTuple):
-    """The field `history` of a deletion record.
+    """The objects and the time that one approval covers: the field `history` of its record.
 
     `uids` are those of the target, and of the namespaces and protected objects that it owns.
     `since` is when the deletion was requested, less a margin for clock skew. `usable` is the time
@@ -28,6 +28,7 @@ class ApprovedDeletionScope(NamedTuple):
         return not self.uids.isdisjoint((entry.uid, entry.namespace_uid, *entry.owners))
 
     def includes_history_entry(self, entry: HistoryEntry) -> bool:
+        """Whether the entry records a deletion that was carried out under this approval."""
         if (
             entry.operation != DELETE
             or entry.always

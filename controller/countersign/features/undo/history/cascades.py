@@ -14,18 +14,22 @@ from countersign.features.undo.history.entry import DELETE, HistoryEntry
 LONGEST_PRUNE: Final = timedelta(minutes=5)
 """How far apart two deletions may be, and still count as parts of one prune.
 
-In a *prune*, a tool such as Argo CD, Flux or `helm uninstall` deletes one object after another, and
-may wait for each. Nothing links these requests, so `undo` groups them by their times. "In the same
+A tool may wait for each deletion before it requests the next. In this package, "in the same
 minutes", "near" and "nearby" mean within this time.
 """
 _CLOCK_SKEW: Final = timedelta(seconds=2)
-# An operator deletes dependents within this time. Kubernetes may wait days for an owner's finalizers.
+# An application's operator deletes an object's dependents within this time. Kubernetes itself may
+# wait days for an owner's finalizers.
 _LONGEST_CASCADE: Final = timedelta(hours=1)
 _LONGEST_REQUEST: Final = timedelta(minutes=1)
 
 
 def drop_second_copies(entries: Sequence[HistoryEntry]) -> list[HistoryEntry]:
-    """Drops each entry of `recordDeletions: Always` whose deletion also has an ordinary entry."""
+    """Return the entries without each `always` one whose deletion also has an ordinary entry.
+
+    The API server may send one deletion to two webhook entries, such as the one for approved
+    deletions and the one for `recordDeletions: Always`. Both then write a copy.
+    """
     ordinary = {
         (each.uid, each.username): each
         for each in sorted(entries, key=lambda each: each.at)
@@ -57,9 +61,11 @@ def is_same_request(first: HistoryEntry, second: HistoryEntry) -> bool:
 
 
 class Cascades:
-    """`deletions` has each object's last attempt by UID, since the earlier ones must have failed.
+    """Links each deletion among the entries to its cause: that of an owner, or of its namespace.
 
-    `definitions` has, for the UID of an owner that was not copied, that of its deleted CRD.
+    `deletions` maps each object's UID to the last attempt to delete it, since the earlier ones must
+    have failed. `definitions` maps the UID of an owner that has no copy to the UID of its deleted
+    CRD, whose deletion then counts as the cause.
     """
 
     def __init__(
@@ -72,7 +78,7 @@ class Cascades:
         }
         self._effects: defaultdict[str, list[HistoryEntry]] = defaultdict(list)
         self.roots: list[HistoryEntry] = []
-        """The deletions that no other one caused."""
+        """The roots among `deletions`."""
         for entry in self.deletions.values():
             if cause := self._find_cause(entry):
                 self._effects[cause.uid].append(entry)
@@ -82,7 +88,7 @@ class Cascades:
     def _find_cause(self, entry: HistoryEntry) -> HistoryEntry | None:
         """Return the deletion of an owner or of the namespace that caused this one, or None."""
         is_by_kubernetes = not entry.author
-        # The objects of a CRD have its time, and have it as their last owner.
+        # An object that was copied with its CRD has the CRD's time, and the CRD as its last owner.
         earliest = -_CLOCK_SKEW if is_by_kubernetes or entry.is_cluster_copy else timedelta()
         owners = reversed(entry.owners) if entry.is_cluster_copy else entry.owners
         for uid in (*owners, entry.namespace_uid):
@@ -100,7 +106,7 @@ class Cascades:
         return entry.uid in self._effects
 
     def expand(self, causes: Iterable[HistoryEntry]) -> list[HistoryEntry]:
-        """These deletions, and all that they caused. A cause comes before its effects."""
+        """Return these deletions and all their effects. A cause comes before its effects."""
         found = {each.uid: each for each in causes}
         pending = list(found)
         while pending:

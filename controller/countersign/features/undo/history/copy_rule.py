@@ -37,14 +37,22 @@ TOO_BUSY_TO_COPY: Final = (
 COPY_FAILED: Final = "Countersign failed to copy the object, so nobody could undo this."
 _NEW_OWNER: Final = (
     "Kubernetes may delete an object together with its owner, and nobody could undo that. "
-    "So agents may not add ownerReferences to objects that others created. Retry without changing metadata.ownerReferences."
+    "So agents may not add ownerReferences to objects that others created. "
+    "Retry without changing metadata.ownerReferences."
 )
-_NOT_RECORDED_AFTERWARDS: Final = "After this update, the history would take the object for a controller's, and nobody could undo its deletion."
+_NOT_RECORDED_AFTERWARDS: Final = (
+    "After this update, the history would take the object for a controller's, "
+    "and nobody could undo its deletion."
+)
 _SHARE_FULL: Final = (
     "Your share of the history is full, so nobody could undo this. "
-    "A person frees space by deleting copies with `kubectl countersign discard`. For large objects, raising the Helm value history.sizeMiB helps too."
+    "A person frees space by deleting copies with `kubectl countersign discard`. "
+    "For large objects, raising the Helm value history.sizeMiB helps too."
 )
-_UNWRITABLE: Final = "The history cannot be written, so nobody could undo this. `kubectl countersign doctor` shows a person why."
+_UNWRITABLE: Final = (
+    "The history cannot be written, so nobody could undo this. "
+    "`kubectl countersign doctor` shows a person why."
+)
 REASONS: Final = (
     TOO_LARGE_TO_COPY,
     TOO_BUSY_TO_COPY,
@@ -55,7 +63,7 @@ REASONS: Final = (
     _UNWRITABLE,
     *LIMITS,
 )
-"""The manual lists these."""
+"""Every reason that a denial under this rule can give. The manual lists them."""
 
 # Seconds, less than the API server waits for /history (webhook_configuration.py). After that it
 # would allow the write without an answer.
@@ -64,7 +72,7 @@ _WAIT_FOR_UPDATE: Final = 1.0
 
 
 class CopyRule:
-    """`with_secrets` says whether the contents of Secrets are recorded."""
+    """Applies the rule. It covers Secrets only if their data is recorded (`with_secrets`)."""
 
     def __init__(
         self,
@@ -80,7 +88,7 @@ class CopyRule:
         self._with_secrets = with_secrets
 
     def covers(self, request: Request, snapshot: Snapshot) -> bool:
-        """Whether the rule holds for this requester and place. This needs neither object."""
+        """Whether the rule holds for this requester and place, whatever the object contains."""
         if request.operation is Operation.CONNECT:
             return False
         if request.kind == SECRETS and not self._with_secrets:

@@ -1,9 +1,10 @@
 """The evidence of when `recordDeletions: Always` was recording, and its stored format.
 
-A process that has crashed cannot report that. So each webhook replica keeps stating that it works
-(coverage_reporter.py), and the time that nobody has spoken for is a *gap*. The operator adds when
-the API server could not reach the webhook, and when no evidence is expected (coverage_monitor.py).
-All write the ConfigMap `COVERAGE`, by the API server's clock.
+Deletions go on while the webhook is down, so `undo` must know when copies may be missing. A process
+that has crashed cannot report that. So each webhook replica *renews* a statement that it works
+every few seconds (coverage_reporter.py), and any time without such a statement counts as a gap. The
+operator adds when the API server could not reach the webhook, and when no evidence is expected
+(coverage_monitor.py). All of them write the ConfigMap `COVERAGE`, by the API server's clock.
 """
 
 from collections.abc import Iterable, Iterator
@@ -37,7 +38,7 @@ CRASHED: Final = "a webhook pod crashed or hung"
 STALLED: Final = "a webhook pod stalled"
 UNREACHABLE: Final = "the API server could not reach the webhook"
 AMBIGUOUS_CAUSES: Final = frozenset({NONE_READY, CRASHED, STALLED, UNREACHABLE})
-"""An outage of the API server itself leaves the same evidence."""
+"""The values of `Gap.cause` that an outage of the API server itself would also produce."""
 MAX_ITEMS: Final = 100
 _READINESS_DELAY: Final = timedelta(seconds=3)  # until the Service leads to a replica that is ready
 
@@ -48,7 +49,7 @@ class Period(NamedTuple):
 
 
 class Gap(NamedTuple):
-    """Deletions of this time may have no copy. The namespace "" means cluster-scoped objects."""
+    """A time whose deletions may have no copy. The namespace "" means cluster-scoped objects."""
 
     start: datetime
     end: datetime
@@ -67,14 +68,15 @@ class Coverage:
         self.served: list[Period] = []
         """When a replica was ready."""
         self.replicas: dict[str, Period] = {}
-        """For each that has not stopped cleanly: its oldest unstored copy, and its last renewal."""
+        """By replica, until it stops cleanly: from its oldest unstored copy to its last renewal."""
         self.gaps: list[Gap] = []
-        """Those that are certain. `infer_gaps` has the others."""
+        """The gaps that are certain. `infer_gaps` yields the others."""
         self.checked = BEGINNING
         """When the operator last wrote."""
 
     @property
     def is_kept(self) -> bool:
+        """Whether evidence is being kept, which means that every `unknown` period has an end."""
         return self.is_known(Period(FOREVER, FOREVER))
 
     @property
@@ -86,7 +88,10 @@ class Coverage:
         return not any(overlaps(period, unknown) for unknown in self.unknown)
 
     def infer_gaps(self, alive_after: datetime) -> Iterator[Gap]:
-        """Yield the gaps that follow from silence. A replica that spoke `alive_after` still runs."""
+        """Yield the gaps in which no replica was ready, or after one stopped renewing.
+
+        A replica whose last renewal is later than `alive_after` counts as still running.
+        """
         starts = [period.start + _READINESS_DELAY for period in self.served[1:]]
         for (_, end), following in zip(self.served, [*starts, FOREVER], strict=False):
             if end <= alive_after and self.is_known(Period(end, end)):
@@ -107,7 +112,10 @@ class Coverage:
         self.gaps = [gap._replace(end=end) if gap.end == FOREVER else gap for gap in self.gaps]
 
     def note_rollback(self) -> None:
-        """It takes the permission to write from all processes, so none could report its end."""
+        """Mark the time since the operator's last write as unknown, because an older release ran.
+
+        A rollback takes the permission to write from all processes, so none could report its end.
+        """
         self.end_open_gaps(self.checked)
         self.unknown.append(Period(self.checked - LONGEST_SILENCE, FOREVER))
 
@@ -141,7 +149,10 @@ def merge_gaps(gaps: Iterable[Gap]) -> list[Gap]:
 
 
 def parse_coverage(config_map: JsonObject, now: datetime) -> Coverage:
-    """`config_map` is empty if there is none. If it is damaged, its whole life is a gap."""
+    """Parse the stored evidence. Pass an empty `config_map` if none exists.
+
+    If the ConfigMap is damaged, all the time since its creation counts as a gap.
+    """
     coverage = Coverage()
     if not config_map:
         return coverage
@@ -160,7 +171,7 @@ def parse_coverage(config_map: JsonObject, now: datetime) -> Coverage:
 
 
 def build_coverage_config_map(coverage: Coverage, previous: JsonObject) -> Json:
-    """Storing it fails if somebody else has written since `previous` was read."""
+    """Build the ConfigMap. Storing it fails if somebody has written since `previous` was read."""
     unknown = join_periods(coverage.unknown)
     if len(unknown) > MAX_ITEMS:
         unknown[:2] = [Period(unknown[0].start, unknown[1].end)]

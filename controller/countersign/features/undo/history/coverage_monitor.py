@@ -1,6 +1,8 @@
-"""The operator's part of the evidence (coverage.py): what no webhook replica can know.
+"""Adds to the evidence of recording (coverage.py) what no webhook replica can know.
 
-It goes by the heartbeat, and by the webhook configuration that the API server really has.
+The operator notes when recording was off, when an older release ran, and when the API server could
+not reach the webhook. It learns that from the live webhook configuration, and from the *heartbeat*,
+a dry run that the API server sends on to the webhook (operator/webhook_probe.py).
 """
 
 import asyncio
@@ -41,7 +43,10 @@ class _Facts(NamedTuple):
 
 
 class CoverageMonitor:
-    """`get_horizon` returns how far back the history reaches, or raises CannotDecideError."""
+    """Writes the operator's observations whenever they change, and at regular intervals.
+
+    `get_horizon` returns how far back the history reaches, or raises CannotDecideError.
+    """
 
     def __init__(
         self,
@@ -54,7 +59,7 @@ class CoverageMonitor:
         self._clock = clock
         self._health = health
         self._get_horizon = get_horizon
-        # Those of the entries for `recordDeletions: Always`. None without a configuration.
+        # The timeouts of the webhook entries `always*`, or None without a webhook configuration.
         self._timeouts: set[int] | None = None
         self._has_older_release_run = False
         self._stored_outages = 0

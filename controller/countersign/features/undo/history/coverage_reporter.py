@@ -52,7 +52,7 @@ class CoverageReporter:
         self.report_gap(f"one {where} could not be stored", namespace, seconds=seconds)
 
     def report_backlog(self, write: asyncio.Task[None]) -> None:
-        """Note that a deletion goes on before its copy is stored, so a crash would lose that."""
+        """Note that a deletion proceeds before its copy is stored. A crash would lose the copy."""
         self._backlog[write] = self._clock.now()
         write.add_done_callback(self._backlog.pop)
 
@@ -69,6 +69,7 @@ class CoverageReporter:
             await asyncio.sleep(RENEWAL_INTERVAL.total_seconds() if self._served else _TICK)
 
     def observe(self, *, is_ready: bool, is_draining: bool) -> None:
+        """Note in memory whether the replica has served or stalled since the previous call."""
         now = self._clock.now()  # Unlike the monotonic clock, it goes on while a machine sleeps.
         elapsed = now - self._observed_at
         is_called = bool(self._served) and now - self._served[-1].end < FAILOVER_TIME
@@ -82,6 +83,7 @@ class CoverageReporter:
         self._observed_at = now
 
     async def renew(self, *, is_last: bool = False) -> None:
+        """Store what the replica has observed. `is_last` says that it is stopping cleanly."""
         if not self._served:
             return
         if is_last:
@@ -93,6 +95,7 @@ class CoverageReporter:
             self._served = [period for period in self._served if period not in ended]
 
     def _add_statement(self, sent: list[Gap], coverage: Coverage, *, is_last: bool) -> None:
+        """Add this replica's periods and gaps to `coverage`, and append those gaps to `sent`."""
         was_listed = coverage.replicas.pop(self._name, None)
         if not (coverage.is_kept or was_listed):
             return

@@ -24,11 +24,12 @@ class CoverageStore:
         self._api = api
         self._clock = clock
         self._collection = f"/api/v1/namespaces/{store}/configmaps"
-        # If evidence that is being kept disappears, this is what is left of it, which is damage.
+        # The ConfigMap's last metadata, while evidence is kept. If the ConfigMap disappears, this
+        # is parsed instead. It has no data, so the evidence counts as damaged.
         self._remains: Json = {}
 
     async def update(self, change: Callable[[Coverage], object]) -> bool:
-        """Return whether the change is stored. After a conflict, `change` is called again."""
+        """Apply `change`, and return whether it is stored. A conflict calls `change` again."""
         for _ in range(_ATTEMPTS):
             try:
                 await self._update_once(change)

@@ -4,4 +4,4 @@ from typing import Final
 
 MAX_CRD_OBJECTS: Final = 1000
 MAX_CRD_BYTES: Final = 8 * 2**20
-"""The size of all their compressed bodies."""
+"""The limit on the compressed bodies of one CRD's objects together."""

@@ -1,8 +1,8 @@
-"""Copies the objects of a CRD that is being deleted, since Kubernetes removes them without admission.
+"""Copies the objects of a CRD that is being deleted, which Kubernetes removes without admission.
 
-They are listed before the CRD's deletion is answered, and written afterwards. Whatever goes wrong,
-the deletion goes on, and the CRD's entry says why objects are lost. If the listing breaks off, the
-finished copies are still written.
+The webhook lists the objects before it answers the CRD's deletion, and writes their copies
+afterwards. Whatever goes wrong, the deletion goes on, and the CRD's entry says why objects are
+lost. If the listing breaks off, the finished copies are still written.
 """
 
 import asyncio
@@ -64,7 +64,7 @@ class _Copies:
 
 
 class CrdObjectCopier:
-    """`namespace` is Countersign's own, whose objects are not copied."""
+    """Copies a deleted CRD's objects, except in Countersign's `namespace` and the history's."""
 
     def __init__(
         self, api: Api, writer: HistoryEntryWriter, coverage: CoverageReporter, *, namespace: str
@@ -161,7 +161,10 @@ class CrdObjectCopier:
         await asyncio.gather(*(self._write_next(remaining) for _ in range(_MAX_PARALLEL_WRITES)))
 
     async def _write_next(self, remaining: Iterator[Draft]) -> None:
-        """Several calls share `remaining`, since a task for each copy would take more memory."""
+        """Write copies until none remains.
+
+        Several calls share `remaining`, since a task for each copy would take more memory.
+        """
         for copy in remaining:
             async with self._write_slots:
                 if await self._writer.write(copy):
@@ -169,7 +172,10 @@ class CrdObjectCopier:
 
 
 def _locate_objects(crd: JsonObject) -> ObjectLocation:
-    """Prefer the storage version, which needs no conversion webhook. Raises CountersignError."""
+    """Return where the CRD's objects are served. Raises CountersignError.
+
+    The storage version is preferred, because it needs no conversion webhook.
+    """
     served = [version for version in get_list(crd, "spec", "versions") if version.get("served")]
     if not served:
         raise CountersignError("no version is served")

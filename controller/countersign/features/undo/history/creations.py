@@ -48,7 +48,7 @@ class CreationLookup:
         return await self.has_created(request.user.username, request.target_uid)
 
     async def has_created(self, username: str, uid: str) -> bool:
-        """Raises ApiError."""
+        """Whether the history shows that this user created the object. Raises ApiError."""
         name = build_history_name_for_creation(uid, username)
         if name not in self._known:
             try:

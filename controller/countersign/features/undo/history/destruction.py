@@ -82,7 +82,7 @@ def _destroys_value(field: JsonObject) -> bool:
 
 
 def _name_steps(field: JsonObject) -> list[str]:
-    """A list item's index is left out, since it differs between updates."""
+    """Return the field's path without the indexes of list items, which differ between updates."""
     return [step if isinstance(step, str) else step["name"] for step in field["path"]]
 
 

@@ -56,6 +56,7 @@ def mark_as_always_recorded(draft: Draft) -> Draft:
 def is_recordable(
     request: Request, excluded_namespaces: Container[str], *, even_if_ephemeral: bool = False
 ) -> bool:
+    """Whether the history records this object at all, whoever makes the request."""
     place = locate_object(request)
     subject = request.old_object or request.object or {}
     return not (
@@ -147,7 +148,11 @@ def _pack_or_omit_body(request: Request, *, with_secrets: bool) -> tuple[bytes, 
 
 
 def _choose_entry_name(request: Request, uid: str) -> str:
-    """A creation and a suspension of a sync are looked up later, so their names are not random."""
+    """Return the name for the write's entry, which is usually random.
+
+    The entry of a creation, or of suspending a GitOps sync, is looked up later by its name. So
+    those names are derived from the request.
+    """
     if request.operation is Operation.CREATE and uid:
         return build_history_name_for_creation(uid, request.user.username)
     return build_sync_suspension_history_name(request) or generate_entry_name()

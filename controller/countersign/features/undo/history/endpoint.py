@@ -2,7 +2,7 @@
 
 The webhook entries for agents' writes fail open: if a review gets no answer, or an HTTP error, the
 write is allowed without a copy. So an agent whose write cannot be copied gets a denial, whatever
-the cause.
+the reason.
 """
 
 import logging
@@ -79,7 +79,8 @@ class HistoryEndpoint:
             answer = await self._answer(request)
         except CannotDecideError as error:
             raise InvalidReviewError(
-                f"Countersign cannot record this change for undo now: {str(error).rstrip('.')}. Retry; if it persists, tell your platform team.",
+                f"Countersign cannot record this change for undo now: {str(error).rstrip('.')}. "
+                "Retry; if it persists, tell your platform team.",
                 HTTPStatus.SERVICE_UNAVAILABLE,
             ) from error
         except Exception:
@@ -93,10 +94,10 @@ class HistoryEndpoint:
     async def answer_unreadable_review(
         self, header: Request, status: HTTPStatus
     ) -> HttpReply | None:
-        """Answer a review for which there is no memory, now or ever.
+        """Answer a review whose objects do not fit into memory, now or ever.
 
-        An agent's write is denied. Any other that never fits is answered as one without a copy, so
-        that its loss is recorded.
+        `header` is the request without their contents. An agent's write is denied. Any other write
+        that can never fit is answered as one without a copy, so that its loss is recorded.
         """
         if status is HTTPStatus.TOO_MANY_REQUESTS:
             return self._deny_if_copy_is_owed(header, TOO_BUSY_TO_COPY)
@@ -125,7 +126,10 @@ class HistoryEndpoint:
     async def _deny_without_access(
         self, request: Request, started: float
     ) -> AdmissionAnswer | None:
-        """If the cache shows no access, an error denies too, since /access may know better."""
+        """Return a denial if the requester lacks the write access that it needs, or else None.
+
+        If the cache shows no access, an error denies too, since /access may know better.
+        """
         self._dependencies.state.snapshot()  # Without a cache, this endpoint fails open.
         admission = Admission(request, started + _WAIT_FOR_ACCESS_CHECK, self._dependencies)
         try:

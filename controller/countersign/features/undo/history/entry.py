@@ -124,7 +124,7 @@ class ObjectLocation(NamedTuple):
 
     @property
     def display_name(self) -> str:
-        """Such as `Job ops/migrate`. cli/read/object_names.py also knows custom kinds."""
+        """A name such as `Job ops/migrate`. cli/read/object_names.py also knows custom kinds."""
         kind = BUILT_IN_KINDS.get((self.group, self.resource), self.qualified_resource)
         return sanitize_line(f"{kind} {self.namespaced_name}")
 
@@ -155,62 +155,72 @@ class ObjectLocation(NamedTuple):
 
 
 class HistoryEntry(NamedTuple):
-    """The header of one recorded change. features/undo/history/bodies.py describes its body.
-
-    `agents` are the requester's AgentIdentities. `based_on` is the resourceVersion before the
-    change. `terminating` means that somebody other than a built-in controller deleted the object
-    while its namespace was being deleted. `owners` are UIDs. `size` is that of the compressed body.
-    `lost` says why there is no body, or is "".
-    `sealed` means that the body is stored in a Secret, and not that it is encrypted.
-
-    `destroys` identifies what an agent destroyed of an object that it did not create (shares.py).
-    `has_gap` means that a later update of this object by the same agent was evicted.
-    `subresource` says what a CONNECT opened, such as "exec". A header without the key
-    `subresource` does not say.
-    `always` means that this entry was written because an environment has
-    `recordDeletions: Always` (always.py). The same deletion may also have an ordinary entry.
-    With `is_beside_approval`, it was instead written for operator_scope.py, and proves no setting.
-    `is_approved` marks the target of an approved deletion, which has no deletion record if the
-    operator was down. A header without the key `approved` may still be that of such a target, if
-    it was written before approvals were marked.
-    `is_cluster_copy` marks a cluster-scoped object that `recordDeletions: Always` copied, one in
-    `kube-system`, and an object of a deleted CRD. The last has the CRD's UID among its `owners`, and the CRD's deleter.
-    The CRD's own entry says how many objects it had in `object_count`, or else in `objects_lost`
-    why they were not copied. With neither, nobody tried to copy them. With both, the listing broke
-    off. `object_count` is then one more than was copied, so that a plugin that reads only this
-    count still reports a loss.
-    `created` is the creationTimestamp of a deleted object, or None if the header lacks that key.
-    `undo_run` comes from LABEL_RUN, which only `undo` writes.
-    `header_size` is the stored header's size in bytes, and 0 except in the operator (pruner.py).
-    """
+    """The header of one recorded change. features/undo/history/bodies.py describes its body."""
 
     name: str
+    """The name of the entry's ConfigMap."""
     at: datetime
     until: datetime
+    """When the entry expires, unless a deletion record still includes it."""
     operation: str
     place: ObjectLocation
     uid: str = ""
+    """The UID of the changed object."""
     agents: tuple[str, ...] = ()
+    """The names of the requester's AgentIdentities."""
     username: str = ""
     based_on: str = ""
+    """The object's resourceVersion before the change."""
     namespace_uid: str = ""
     owners: tuple[str, ...] = ()
+    """The UIDs of the object's owners."""
     size: int = 0
+    """The size of the compressed body in bytes."""
     sealed: bool = False
+    """Whether the body is stored in a Secret. This does not mean that it is encrypted."""
     lost: str = ""
+    """Why the body is missing, or "" if nothing was lost."""
     terminating: bool = False
+    """Whether anyone but a built-in controller deleted the object in a terminating namespace."""
     destroys: str = ""
+    """What an agent destroyed of an object that it did not create (shares.py), or ""."""
     has_gap: bool = False
+    """Whether a later update of this object by the same agent was evicted."""
     subresource: str = ""
+    """What a CONNECT opened, such as "exec", or "" if the header does not say."""
     always: bool = False
+    """Whether the entry was written for `recordDeletions: Always`, or `is_beside_approval`.
+
+    The same deletion may also have an *ordinary* entry, which is one without this flag.
+    """
     is_beside_approval: bool = False
+    """Whether this `always` entry was written for operator_scope.py, and so proves no setting."""
     is_approved: bool = False
+    """Whether the object is the target of an approved deletion.
+
+    Such a deletion has no record if the operator was down. The flag is False even for such a target
+    if its header was written before approvals were marked.
+    """
     is_cluster_copy: bool = False
+    """Whether the object was copied as cluster-scoped, from `kube-system`, or with its CRD.
+
+    Only `recordDeletions: Always` makes the first two. An entry of the third sort names the CRD's
+    deleter, and has the CRD's UID among its `owners`.
+    """
     object_count: int | None = None
+    """How many objects a deleted CRD had. None without `objects_lost` means that nobody looked.
+
+    If both fields are set, the listing broke off. The count is then one more than was copied, so
+    that a plugin that reads only this count still reports a loss.
+    """
     objects_lost: str = ""
+    """Why some or all objects of a deleted CRD were not copied, or ""."""
     undo_run: str = ""
+    """The name of the run of `undo` that wrote this entry (LABEL_RUN), or ""."""
     created: datetime | None = None
+    """The creationTimestamp of a deleted object, or None if the header lacks that key."""
     header_size: int = 0
+    """The stored header's size in bytes. It is 0 except in the operator (pruner.py)."""
 
     @property
     def author(self) -> str:
@@ -328,7 +338,7 @@ def parse_history_entry(config_map: JsonObject) -> HistoryEntry | None:
 
 
 def _parse_time(text: str) -> datetime:
-    """Raises ValueError for a time that could not be compared with others, or added to."""
+    """Parse a time. Raises ValueError if it could not be compared with others, or added to."""
     time = datetime.fromisoformat(text)
     if time.tzinfo is None or time.year not in _YEARS:
         raise ValueError(text)

@@ -99,10 +99,11 @@ class HistoryEntryWriter:
         await asyncio.gather(*self._writing.values())
 
     def _start_write(self, draft: Draft) -> asyncio.Task[HistoryWriteFailure | None]:
-        """Two webhook entries may report the same deletion, in which case they share one write.
+        """Return the task that writes the entry, and start it unless it is already running.
 
-        Cluster copies of different times share none: their time links a CRD's objects to the
-        attempt that counted them.
+        Two webhook entries may report the same deletion, and then share one write. Cluster copies
+        of different times share none: their time links a CRD's objects to the attempt that counted
+        them.
         """
         entry = draft.entry
         key: object = entry.name

@@ -26,7 +26,7 @@ from countersign.kube.document import JsonObject, get_string_map
 SIGNED, DELETIONS, UPDATES = "signed", "deletions", "updates"
 CONNECTIONS: Final = "connections"
 BY_NAMESPACE: Final = "namespaces"
-"""Not a pool. Under this name, `REACH` has the times of DELETIONS and UPDATES for each namespace."""
+"""The key in `REACH` for the times of DELETIONS and UPDATES by namespace. It names no pool."""
 UNKNOWN_DELETER: Final = "an unknown user"
 """The `Eviction.user` of a deletion that admission never saw."""
 _POOL_SHARES: Final[Mapping[str, float]] = {
@@ -42,7 +42,7 @@ AGENT_SHARE: Final = 1 / 16
 _SMALL_NAMESPACE: Final = 1 / 8
 """Up to this part of the pool ALWAYS, a namespace is evicted by its age, and not by its size.
 
-Otherwise a pool full of old previews would cut a new prune down to the size of one preview.
+Otherwise, in a pool full of old preview namespaces, a new prune would be cut to the size of one.
 """
 # the size in bytes of a history ConfigMap or Secret without its payload
 _OBJECT_OVERHEAD: Final = 1500
@@ -63,7 +63,7 @@ class HistoryLimits(NamedTuple):
 
 
 class Eviction(NamedTuple):
-    """One time in `REACH`.
+    """The time of a user's newest evicted entry in one pool, as the ConfigMap `REACH` has it.
 
     `namespace` is "" for cluster-scoped objects, and in the pools that do not distinguish
     namespaces. There, `user` is "" for the built-in controllers.
@@ -155,7 +155,7 @@ def _count_used_bytes(
 def _order_for_eviction(
     entries: Iterable[HistoryEntry], first_copies: Container[str]
 ) -> list[HistoryEntry]:
-    """The entry to evict next comes last."""
+    """Return the entries that may be evicted, sorted so that the next to go comes last."""
     return sorted(
         (each for each in entries if each.name not in first_copies),
         key=lambda each: (
@@ -172,10 +172,12 @@ def select_always_recorded_to_evict(
 ) -> Iterator[tuple[HistoryEntry, HistoryEntry]]:
     """Yield the entries of `recordDeletions: Always` to evict, each with the root of its cascade.
 
-    A cascade counts for whoever began it. The largest user loses first, in the namespace where it
-    uses most, since the tenants of a GitOps tool share its account. The oldest cascade there goes
-    first, so one time for each user and namespace says which deletions are incomplete. All
-    cluster-scoped objects count as the namespace "". The other `entries` limit the pool's size.
+    A cascade counts for the user who began it. Entries are evicted from the user who takes the most
+    space, in the namespace where that user takes most, since the tenants of a GitOps tool share its
+    account. The oldest cascade there goes first, so one time for each user and namespace says which
+    deletions are incomplete. All cluster-scoped objects count as the namespace "".
+
+    Ordinary `entries` are not evicted here, but the space that they take limits the pool's size.
     """
     pool = [each for each in entries if each.always]
     costs = {each.name: compute_entry_storage_cost(each, limits) for each in pool}
@@ -229,12 +231,15 @@ def select_always_recorded_to_evict(
 def _choose_namespace(
     queues: Mapping[str, Sequence[int]], used_bytes: Mapping[str, int], small_bytes: float
 ) -> str:
-    """Return the largest namespace. Small ones count as equal, and of equal ones the oldest loses."""
+    """Return the namespace to evict from next, which is the one that uses the most bytes.
+
+    All up to `small_bytes` count as equal. Of equal ones, that with the oldest cascade is chosen.
+    """
     return max(queues, key=lambda name: (max(used_bytes[name], small_bytes), -queues[name][-1]))
 
 
 def build_eviction_key(namespace: str, username: str) -> str:
-    """Under this key, `REACH` has the time of the newest change or cascade that lost an entry."""
+    """Return the key in `REACH` for the time of the newest change or cascade to lose an entry."""
     return f"{namespace}/{username.casefold()}"
 
 

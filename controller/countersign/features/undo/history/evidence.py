@@ -37,7 +37,7 @@ from countersign.kube.document import (
 )
 
 DISCARDED: Final = "its old contents were discarded"
-"""`lost` of an entry whose body is missing. Scripts compare these words."""
+"""The value of `lost` for an entry whose body is missing. Scripts compare these words."""
 
 
 class RecordedChange(NamedTuple):
@@ -59,7 +59,7 @@ class RecordedChange(NamedTuple):
 
     @property
     def why_lost(self) -> str:
-        """`entry.lost` for people. A body is also missing if its write failed."""
+        """The text of `entry.lost` to show to people. A failed write also leaves no body."""
         if self.entry.lost == DISCARDED:
             return f"{DISCARDED}, or never stored"
         return self.entry.lost
@@ -133,7 +133,7 @@ def _select_persisted_changes_of_one_uid(
 
     persisted: list[RecordedChange] = []
     has_existed = is_live or len(changes) > len(creations)  # Any other request shows that it has.
-    if has_existed or changes[0].entry.lost == NAME_TOO_LONG:  # It cannot be looked up.
+    if has_existed or changes[0].entry.lost == NAME_TOO_LONG:  # A cut name cannot be looked up.
         persisted += creations[-1:]
     persisted += reversed(list(_select_persisted_updates(updates, last_state)))
     if deletion:

@@ -4,8 +4,8 @@ A field is {"path": […], "old": VALUE, "became": DIGEST, "new": VALUE}. Withou
 added it, and without "became" it removed it. "new" is left out if it is secret or long. A step of a
 path is a key, or {"name": NAME, "at": INDEX} in a list of named items, such as containers.
 
-The name was unique when the update was recorded. It may not be later: a container can mount one
-volume twice. Nothing then tells which item the path means, so the field is not reverted.
+A list item's name was unique when the update was recorded. It may not be later: a container can
+mount one volume twice. Nothing then tells which item the path means, so the field is not reverted.
 """
 
 from collections.abc import Collection, Iterator, Mapping, Sequence
@@ -301,7 +301,7 @@ def rewind_old_value(field: JsonObject, earlier: JsonObject) -> JsonObject:
 
 
 def _name_step(step: Any) -> Any:
-    """A list item's index is left out, since it differs between updates."""
+    """Return a step of a path without a list item's index, which differs between updates."""
     return step if isinstance(step, str) else [step["name"]]
 
 

@@ -1,5 +1,6 @@
 """Denies an agent's other destructive requests in a namespace in which it has been denied.
 
+For example, an agent that may not delete a namespace must not delete the objects in it instead.
 These follow-up denials apply while the agent's change request is pending, and for some time after
 it was rejected or withdrawn (decision/follow_up.py).
 
@@ -44,7 +45,7 @@ from countersign.webhook.dependencies import WebhookDependencies
 
 _log: Final = logging.getLogger(__name__)
 
-# The timeout for API reads. Together with the timeout defined below, it must stay under the two
+# The timeout for API reads. Together with _ANNOTATE_TIMEOUT, it must stay under the two
 # seconds that the API server waits for this webhook on an update or an eviction.
 _READ_TIMEOUT: Final = 1.2
 _ANNOTATE_TIMEOUT: Final = 0.5
@@ -174,7 +175,7 @@ class FollowUpDenier:
         return await self._decider.evaluate_if_protected(admission, change) is not None
 
     async def _was_created_by_requester(self, request: Request) -> bool:
-        """Whether the requester created the object or, for a pod and its like, its controller."""
+        """Whether the requester created the object or, as for a pod, the object's controller."""
         if await self._creations.is_requester_creator(request):
             return True
         if request.kind != PODS and not will_controller_not_recreate_object(request):

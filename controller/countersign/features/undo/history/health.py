@@ -103,11 +103,13 @@ class HistoryHealthReconciler:
                 HISTORY_WRITABLE,
                 None,
                 "Disabled",
-                "The history is disabled (the chart's value history.enabled). Changes are not recorded for undo until you set it to true.",
+                "The history is disabled (the chart's value history.enabled). "
+                "Changes are not recorded for undo until you set it to true.",
             )
         if write_error:
             message = (
-                "The history cannot be written, so changes that are made now cannot be undone. Remove the cause, such as a quota or a policy. "
+                "The history cannot be written, so changes that are made now cannot be undone. "
+                "Remove the cause, such as a quota or a policy. "
                 f"A test write to the namespace {self._store} failed: {write_error}"
             )
             return Condition(HISTORY_WRITABLE, holds=False, reason="TrialFailed", message=message)

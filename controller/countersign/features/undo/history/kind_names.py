@@ -1,4 +1,4 @@
-"""The kinds that people call resources by. An entry's header has only the resource."""
+"""Maps resources such as `jobs` to kinds such as `Job`, since a header has only the resource."""
 
 import re
 from typing import Final
@@ -49,4 +49,4 @@ BUILT_IN_KINDS: Final = {
     for group, kinds in _KINDS_BY_GROUP.items()
     for kind in kinds.split()
 }
-"""By API group and resource."""
+"""The name of each built-in kind, by its API group and resource."""

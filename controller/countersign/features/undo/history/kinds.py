@@ -15,7 +15,7 @@ from countersign.kube.document import JsonObject, get_list, get_string, get_stri
 CLAIMS: Final = "persistentvolumeclaims"
 DEFINITIONS: Final = "customresourcedefinitions.apiextensions.k8s.io"
 DATA_HOLDING_KINDS: Final = ("namespaces", CLAIMS, "persistentvolumes", DEFINITIONS)
-"""Deleting an object of these kinds deletes data that the history does not record."""
+"""The kinds whose deletion also deletes data that the history does not record."""
 
 
 RECORDED_CORE_RESOURCES: Final = (
@@ -55,9 +55,9 @@ COPIED_IN_KUBE_SYSTEM: Final = (
     "roles.rbac.authorization.k8s.io",
     "services",
 )
-"""Charts such as cert-manager's put these into `kube-system`, where nothing else is always recorded."""
+"""The only kinds always recorded in `kube-system`, where charts like cert-manager's put them."""
 PUBLISHED_CONFIG_MAPS: Final = ("kube-root-ca.crt", "openshift-service-ca.crt")
-"""The cluster creates them in every namespace."""
+"""The ConfigMaps that the cluster creates in every namespace."""
 _POD_OWNED_KINDS: Final = (CLAIMS, "resourceclaims.resource.k8s.io", "ciliumendpoints.cilium.io")
 
 RUN_ONCE: Final[Mapping[str, str]] = {
@@ -67,7 +67,7 @@ RUN_ONCE: Final[Mapping[str, str]] = {
     **dict.fromkeys(("backups.velero.io", "restores.velero.io"), "Velero Backups and Restores"),
     "volumesnapshots.snapshot.storage.k8s.io": "VolumeSnapshots",
 }
-"""If recreated, objects of these kinds would run a second time, so `undo` only lists them."""
+"""The kinds that would run again if recreated, with display names. `undo` only lists them."""
 
 
 def is_custom_resource_group(group: str) -> bool:

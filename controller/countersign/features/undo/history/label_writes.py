@@ -17,11 +17,14 @@ from countersign.kube.document import JsonObject, get_list, get_string
 from countersign.operator.change_request.labels import AgentUpdates, LabelWrite
 
 MAX_BODIES: Final = 50
-"""For one change request. Further updates are reported as unread, so a flood hides nothing."""
+"""The most bodies to read for one change request.
+
+Older updates are reported as unread, so a flood of updates hides nothing.
+"""
 
 
 class RecordedLabelWrites:
-    """Implements `LabelHistory`. `namespace`: Countersign's own."""
+    """Implements `LabelHistory` from the history's entries. `namespace` is Countersign's own."""
 
     def __init__(self, api: Api, *, namespace: str) -> None:
         self._api = api
@@ -52,7 +55,7 @@ class RecordedLabelWrites:
         return AgentUpdates(writes, {entry.uid: entry.author for entry in entries})
 
     async def _read_history_entry_body(self, entry: HistoryEntry) -> JsonObject | None:
-        """None if it is gone, or in a Secret, which the operator may not read."""
+        """Return the body, or None if it is gone or in a Secret, which the operator cannot read."""
         if entry.sealed or entry.lost:
             return None
         try:

@@ -130,7 +130,7 @@ def describe_role_binding(document: JsonObject) -> str:
 
 
 def get_hook_deletion_policy(document: JsonObject) -> str | None:
-    """Returns None for an object that is no hook of Helm or Argo CD."""
+    """Return the `hook-delete-policy` of a Helm or Argo CD hook, or None for any other object."""
     annotations = get_mapping(document, "metadata", "annotations")
     for prefix in ("helm.sh", "argocd.argoproj.io"):
         if f"{prefix}/hook" in annotations:

@@ -33,9 +33,12 @@ _LONG_NAME: Final = (
     f"The name of an agent's object may have at most {MAX_NAME_LENGTH:,} characters."
 )
 _LONG_UID: Final = f"The UID of an owner may have at most {MAX_UID_LENGTH} characters."
-_LARGE_RBAC: Final = f"An agent's role or binding may have at most {MAX_RBAC_VALUES:,} values and {MAX_RBAC_BYTES // 1024} KiB, besides its metadata."
+_LARGE_RBAC: Final = (
+    f"An agent's role or binding may have at most {MAX_RBAC_VALUES:,} values "
+    f"and {MAX_RBAC_BYTES // 1024} KiB, besides its metadata."
+)
 LIMITS: Final = (_NOT_UNICODE, _TOO_DEEP, _TOO_MANY_VALUES, _LONG_NAME, _LONG_UID, _LARGE_RBAC)
-"""The manual lists these."""
+"""The message for each limit. The manual lists them."""
 
 _LIMIT_BY_ODDITY: Final[dict[str, str]] = {
     Oddity.NOT_UNICODE: _NOT_UNICODE,
@@ -56,7 +59,7 @@ def find_exceeded_limit(request: Request) -> str:
 def _list_excesses(document: JsonObject, group: str) -> Iterator[tuple[str, str]]:
     """Yield each limit that the object exceeds, with the part that does.
 
-    So an oddity in `managedFields`, which a copy can do without, excuses none in the contents.
+    So an old excess in `managedFields`, which a copy can omit, allows no new one in the contents.
     """
     if alteration := get_alteration(document):
         yield _LIMIT_BY_ODDITY.get(alteration, _TOO_MANY_VALUES), "unreadable"
@@ -83,7 +86,7 @@ def _list_excesses(document: JsonObject, group: str) -> Iterator[tuple[str, str]
 
 
 def _find_exceeded_size(tree: JsonObject, max_values: int = MAX_VALUES) -> str:
-    """Walks level by level, which needs no recursion."""
+    """Return the exceeded limit on values or depth, or "". The walk needs no recursion."""
     values = 0
     level: list[Any] = [tree]
     for _ in range(MAX_DEPTH):

@@ -1,8 +1,9 @@
 """Says where ServiceAccounts' deletions are recorded beside an approved deletion.
 
 A database's operator may delete what the retained disk needs, such as its encryption key. No
-ownerReference leads to that Secret, and we do not know the operator's account. So all of them are
-recorded in the disk's namespace, from the approval until the operator must have finished.
+ownerReference leads to that Secret, and we do not know that operator's ServiceAccount. So the
+deletions of all ServiceAccounts are recorded in the disk's namespace, from the approval until that
+operator must have finished.
 """
 
 import asyncio
@@ -37,7 +38,10 @@ class _Progress:
 
 
 class OperatorScope:
-    """`deleted_at` returns when the history last recorded a deletion of the object with a UID."""
+    """Follows approved deletions, to know in which namespaces an operator may still clean up.
+
+    `deleted_at` returns when the history last recorded a deletion of the object with a UID.
+    """
 
     def __init__(self, live: LiveReader, deleted_at: Callable[[str], datetime | None]) -> None:
         self._live = live
@@ -51,7 +55,7 @@ class OperatorScope:
         usable: Collection[str],
         now: datetime,
     ) -> frozenset[str]:
-        """Returns the namespaces. `usable` names the records whose deletions may still begin."""
+        """Return the namespaces in scope. `usable` names the records whose deletions may begin."""
         recent = [record for record in records if _may_be_in_scope(record, now)]
         observed = await asyncio.gather(
             *(self._observe(record, snapshot.requests.get(record.name), now) for record in recent)
@@ -72,7 +76,7 @@ class OperatorScope:
     async def _observe(
         self, record: DeletionRecord, request: ChangeRequest | None, now: datetime
     ) -> _Progress:
-        """A target that cannot be read never counts as gone."""
+        """Return how far the target's deletion is. An unreadable target never counts as gone."""
         last = self._progress.get(record.name)
         if last and (last.gone_at or now - last.read_at < _READ_INTERVAL):
             return last
@@ -93,7 +97,10 @@ class OperatorScope:
 
 
 def _is_recorded(name: str, snapshot: Snapshot) -> bool:
-    """A cluster-scoped target may have disks in namespaces where no environment asks for copies."""
+    """Whether an environment with a `keepDeleted` other than zero covers this namespace.
+
+    A cluster-scoped target may have disks in namespaces where no environment asks for copies.
+    """
     namespace = snapshot.namespaces.get(name)
     if namespace is None:
         return False

@@ -1,10 +1,8 @@
-"""Deletes history entries that have expired, or that must be evicted to stay within the size limit.
+"""Deletes the entries that have expired, or that must be evicted to stay within the size limit.
 
-It reads only their metadata.
-
-It never evicts a *first copy*: the entry that saves what an agent destroyed of an object that it
-did not create. Each agent's first copies may fill a part of the store, its *share*. shares.py
-defines both, and this module publishes for the webhook which agents' shares are full.
+The operator selects them by their metadata alone. It never evicts a *first copy*, which saves what
+an agent destroyed of an object that it did not create. Each agent's first copies may fill a part of
+the store, its *share* (shares.py). This module publishes for the webhook whose shares are full.
 """
 
 from collections import defaultdict
@@ -63,8 +61,7 @@ from countersign.kube.times import render_time, render_time_microseconds
 from countersign.operator.metrics import OperatorMetrics
 
 _PRUNE_INTERVAL: Final = timedelta(seconds=4)
-# The pause between prunes grows by one _PRUNE_INTERVAL for each multiple of this many history
-# entries.
+# The pause between passes grows by one _PRUNE_INTERVAL for each multiple of this many entries.
 _ENTRIES_PER_INTERVAL: Final = 10_000
 # After deleting this many history entries, stop so that the other reconcilers can run.
 _MAX_DELETIONS_PER_PASS: Final = 300
@@ -95,7 +92,7 @@ def parse_entry_for_cache(config_map: JsonObject) -> HistoryEntry | None:
 
 
 class HistoryPruneReconciler:
-    """Prunes the history.
+    """Caches the headers of all entries, and deletes the expired and evicted entries.
 
     Call `handle_config_map_event` for each watch event on the ConfigMaps at `path`.
     """
@@ -142,7 +139,7 @@ class HistoryPruneReconciler:
             del self._deleted[entry.uid]
 
     def list_deletions(self) -> list[HistoryEntry]:
-        """Raises CannotDecideError while the history is not known."""
+        """Return the entries of deletions. Raises CannotDecideError until the watch is synced."""
         self._watches.check([self.path])
         return [
             entry for entry in self._entries.values() if entry.operation == DELETE and entry.uid
@@ -257,7 +254,7 @@ class HistoryPruneReconciler:
     async def _erase_arguments(self) -> None:
         """Erase the body of each CONNECT entry that still has one.
 
-        That format stored the arguments of an `exec`, which may hold passwords.
+        An older format stored the arguments of an `exec`, which may hold passwords.
         """
         found = [each for each in self._entries.values() if each.operation == CONNECT and each.size]
         await run_in_batches(found[:_MAX_DELETIONS_PER_PASS], self._erase_body)
@@ -299,7 +296,7 @@ class HistoryPruneReconciler:
     async def _rewrite_header(
         self, name: str, change: Callable[[HistoryEntry], HistoryEntry], other_fields: JsonObject
     ) -> None:
-        """Change the stored header, since the cached one may be cut."""
+        """Read the header live, change it and store it. The cached header may be shortened."""
         path = f"{self.path}/{name}"
         with suppress(NotFoundError):
             if stored := parse_history_entry(await self._api.get(path)):
@@ -358,7 +355,7 @@ class HistoryPruneReconciler:
     async def _record_newest_evicted_entry_times(
         self, evictions: Sequence[tuple[str, str, str]]
     ) -> None:
-        """Each eviction is a pool, whose entry it was, and a time."""
+        """Store the newest times in `REACH`. An eviction is (pool, whose entry it was, time)."""
         try:
             found = await self._api.get(f"{self.path}/{REACH}")
         except NotFoundError:

@@ -1,6 +1,6 @@
 """Records in the history the writes that the webhook allows (docs/reference/change-history.md).
 
-/history calls it for most writes, and /validate and /rules for those that they decide (routing.py).
+The route /history passes on most writes, and /validate and /rules those they decide (routing.py).
 """
 
 import asyncio
@@ -46,7 +46,7 @@ from countersign.webhook.allows import BY_APPROVAL
 from countersign.webhook.dependencies import StoreUnwritableError
 
 _API_TIMEOUT: Final = 4.0
-# Seconds. The API server waits longer for /validate, which gets approved deletions, than for /history.
+# Seconds. The API server waits longer for /validate (approved deletions) than for /history.
 _WAIT_FOR_CRD_OBJECTS: Final = 1.5
 _WAIT_FOR_APPROVED_CRD_OBJECTS: Final = 3.0
 _POLL_INTERVAL: Final = 0.2
@@ -54,7 +54,7 @@ _READY_OUTCOMES: Final = (Outcome.APPROVED, Outcome.EXECUTED)
 
 
 class HistoryRecorder:
-    """Implements `DeletionRecorder`."""
+    """Decides whether a write gets an entry, and stores it. Implements `DeletionRecorder`."""
 
     def __init__(
         self,
@@ -230,6 +230,7 @@ class HistoryRecorder:
         return bool(get_string(live, "metadata", "deletionTimestamp"))
 
     async def _record_without_denying(self, request: Request) -> str:
+        """Record a write that may proceed without a copy. Return the reason to warn, or ""."""
         if request.dry_run:
             return ""
         if gains_owner(request):
@@ -278,9 +279,11 @@ class HistoryRecorder:
         return lost
 
     async def _is_object_recorded(self, request: Request, snapshot: Snapshot) -> bool:
-        """What looks like a controller's object is recorded only for the requester that created it.
+        """Whether the history records this request's object.
 
-        Otherwise an agent could hide its pod by naming any object as its controller.
+        An object that seems to belong to a controller is recorded only for the requester that
+        created it. Without that, an agent could hide its pod by naming any object as its
+        controller.
         """
         if is_recordable(request, self._own_namespaces):
             return True

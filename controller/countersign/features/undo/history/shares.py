@@ -76,7 +76,7 @@ def list_full_shares(shares: Mapping[str, float]) -> frozenset[str]:
 
 
 def build_shares_config_map(full: Collection[str]) -> Json:
-    """The list is an annotation, since the operator watches only metadata."""
+    """Build `SHARES`. An annotation lists the agents, as the operator watches only metadata."""
     metadata = {"name": SHARES, "annotations": {_FULL_KEY: ",".join(sorted(full))}}
     return {"apiVersion": "v1", "kind": "ConfigMap", "metadata": metadata}
 
@@ -97,7 +97,7 @@ class FullShares:
         self._read_at: float | None = None
 
     async def is_full(self, agent: str) -> bool:
-        """While the list cannot be read, the last one stays valid."""
+        """Whether the agent's share is full, according to the last list that could be read."""
         now = self._clock.monotonic()
         if self._read_at is None or now >= self._read_at + _CACHE_SECONDS:
             self._read_at = now

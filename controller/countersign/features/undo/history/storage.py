@@ -28,7 +28,7 @@ NO_BACKUP_LABELS: Final = {"velero.io/exclude-from-backup": "true"}
 A backup would retain discarded values, and restoring it drops the Secrets' ownerReferences.
 """
 HELM_LABELS: Final = {"owner": "helm"}
-"""Controllers that cache all Secrets use this label to skip Helm's large release records."""
+"""The label by which controllers that cache all Secrets skip Helm's large release Secrets."""
 _TIMEOUT_SECONDS: Final = 1.0
 # The API server passes on these errors of etcd, like that of a full database, without a reason.
 _TOO_LARGE_MESSAGES: Final = ("request is too large", "larger than max")

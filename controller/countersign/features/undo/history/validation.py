@@ -1,8 +1,8 @@
 """Checks history entries before the plugin uses them.
 
-Entries can be forged (docs/reference/restoring.md, Forged entries), and the plugin puts their contents
-into URLs, label selectors and objects that it writes with a person's permissions. So it accepts
-only the shapes that the webhook writes.
+Entries can be forged (docs/reference/restoring.md, Forged entries), and the plugin puts their
+contents into URLs, label selectors and objects that it writes with a person's permissions. So it
+accepts only the shapes that the webhook writes.
 """
 
 import re

@@ -2,10 +2,10 @@
 
 It selects the changes that the API server sends to the history (docs/operations/undo.md).
 
-Ordinary work is allowed while the webhook is down, unless `history.failurePolicy` denies agents'.
-Objects that are deleted under an approval wait for it, which is the exception to invariant 9. Two
-other entries fail closed: the one for the update with which `undo` saves an object, and the one for
-discarding retained data.
+Ordinary work is allowed while the webhook is down, unless `history.failurePolicy` denies that of
+agents. Objects that are deleted under an approval wait for the webhook, which is the exception to
+invariant 9 of docs/architecture.md. Two other webhook entries fail closed: the one for the update
+with which `undo` saves an object, and the one for discarding retained data.
 """
 
 from collections.abc import Collection, Sequence
@@ -64,13 +64,13 @@ from countersign.policies.webhooks.destructive_requests import MAX_EXPRESSION_LE
 PATH: Final = "/history"
 ALWAYS_PATH: Final = "/deletions"
 ALWAYS_CLUSTER_PATH: Final = "/cluster-deletions"
-"""Cluster-scoped objects have a path of their own, because of rolling upgrades.
+"""The path for cluster-scoped objects, which is separate because of rolling upgrades.
 
 Webhook pods of a release that lacks this path may still answer then. At ALWAYS_PATH, they would
 store such copies without the header's key `clusterCopy`.
 """
 OPERATORS_PATH: Final = "/operator-deletions"
-"""For the deletions of operator_scope.py, whose entries get the header's key `besideApproval`."""
+"""The path for the deletions of operator_scope.py, whose headers get the key `besideApproval`."""
 _NAMESPACE_NAME_LABEL: Final = "kubernetes.io/metadata.name"
 _LABELLED_KINDS: Final = {
     "": ("persistentvolumeclaims", "pods", "services"),
@@ -85,12 +85,12 @@ _SCALES: Final = ResourceRule(
     "apps", ["deployments/scale", "replicasets/scale", "statefulsets/scale"], ["UPDATE"]
 )
 _EVICTIONS: Final = ResourceRule("", ["pods/eviction"], ["CREATE"])
-"""Evictions are not recorded, but denied while a change request of the agent is pending.
+"""The rule for pod evictions, which are not recorded.
 
-features/undo/history/follow_up.py denies them.
+follow_up.py denies them while a change request of the agent is pending.
 """
 _PORT_FORWARDS: Final = ResourceRule("", ["pods/portforward"], ["CONNECT"])
-"""/rules gets every `exec` and `attach`, and records those that it allows (routing.py)."""
+"""The only CONNECT rule: /rules records each `exec` and `attach` that it allows (routing.py)."""
 _API_SERVICE_GROUP: Final = "apiregistration.k8s.io"
 _COPIED_CLUSTER_KINDS: Final = {
     _API_SERVICE_GROUP: ("apiservices",),
@@ -273,7 +273,7 @@ def build_history_webhooks(
 
 
 def _build_put_aside_webhooks(cluster_config: ClusterConfig, groups: Sequence[str]) -> list[Json]:
-    """Build the entries for objects with the label `LABEL_ASIDE`.
+    """Build the webhook entries for objects with the label `LABEL_ASIDE`.
 
     Only the plugin's own update fails closed. A deletion never does, since an agent may have made a
     controller set the label.
@@ -395,8 +395,10 @@ def build_always_webhook(
         core, sorted({*api_groups} - UNSEEN_GROUPS), ["DELETE"], "Namespaced"
     )
     is_recreated = join_with_and(
-        f'request.resource.resource + "." + request.resource.group in {quote_string_list(RECREATED_BY_CONTROLLERS)}',
-        "oldObject.metadata.?ownerReferences.orValue([]).exists(owner, owner.?controller.orValue(false))",
+        'request.resource.resource + "." + request.resource.group '
+        f"in {quote_string_list(RECREATED_BY_CONTROLLERS)}",
+        "oldObject.metadata.?ownerReferences.orValue([])"
+        ".exists(owner, owner.?controller.orValue(false))",
     )
     operator = "NotIn" if namespaces.is_inverted else "In"
     return _build_history_webhook(
@@ -411,7 +413,10 @@ def build_always_webhook(
 
 
 def adapt_to_bursts(entry: Json, *, is_webhook_away: bool) -> Json:
-    """Let an entry for always.py wait for a busy webhook. In an outage, it keeps its own timeout."""
+    """Return the webhook entry with a timeout long enough for a busy webhook, and no dry runs.
+
+    While the webhook is down (`is_webhook_away`), the entry keeps its own, shorter timeout.
+    """
     return entry | {
         "matchConditions": [*entry["matchConditions"], NO_DRY_RUN],
         "timeoutSeconds": entry["timeoutSeconds"] if is_webhook_away else BURST_TIMEOUT,
@@ -421,7 +426,7 @@ def adapt_to_bursts(entry: Json, *, is_webhook_away: bool) -> Json:
 def build_operators_webhook(
     cluster_config: ClusterConfig, api_groups: Collection[str], names: frozenset[str], path: str
 ) -> Json:
-    """Build the entry for the namespaces of operator_scope.py: `always`, for ServiceAccounts only."""
+    """Build the webhook entry for operator_scope.py: like `always`, for ServiceAccounts only."""
     entry = build_always_webhook(cluster_config, api_groups, RecordedNamespaces(names), path)
     is_service_account = build_named_match_condition(
         "a-service-account", 'request.userInfo.username.startsWith("system:serviceaccount:")'
@@ -437,7 +442,7 @@ def build_always_cluster_webhooks(
 ) -> list[Json]:
     """Build the webhook entries for the cluster-scoped objects of `recordDeletions: Always`.
 
-    CRDs have an entry of their own, which waits until their objects are listed (crd_objects.py).
+    CRDs have their own webhook entry, which waits until their objects are listed (crd_objects.py).
     """
     rules = [
         ResourceRule(group, resources, ["DELETE"], "Cluster").render()
@@ -491,7 +496,7 @@ def build_always_cluster_webhooks(
 
 
 def _build_kube_system_webhook(cluster_config: ClusterConfig, client_config: Json) -> Json:
-    """Build the entry for what a Helm release in another namespace has put into `kube-system`."""
+    """Build the webhook entry for what a Helm release of another namespace has in `kube-system`."""
     rules = []
     for kind in COPIED_IN_KUBE_SYSTEM:
         resource, _, group = kind.partition(".")

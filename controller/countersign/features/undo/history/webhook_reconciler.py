@@ -54,7 +54,8 @@ _GARBAGE_COLLECTION_GRACE: Final = timedelta(hours=1)
 # the maximum time for which a deletion in progress is blocked because the history cannot be written
 _MAX_WAIT_FOR_HISTORY: Final = timedelta(hours=1)
 _FAILURE_TOLERATED: Final = timedelta(minutes=1)
-# Seconds. A burst can fail the heartbeat too, and must not shorten the timeouts.
+# Seconds for which the webhook may fail its probe before the timeouts are shortened. A burst of
+# deletions can fail the probe too, and must not shorten them.
 _OUTAGE_TOLERATED: Final = 30.0
 
 
@@ -152,7 +153,10 @@ class HistoryWebhookReconciler:
         shards = self._split_agents_into_shards(snapshot, cluster_config)
         path = build_history_webhook_url_path(snapshot, cluster_config.namespace)
         if not path:
-            self._fault = f"the namespace {get_history_namespace(cluster_config.namespace)} is missing: `helm upgrade` creates it"
+            self._fault = (
+                f"the namespace {get_history_namespace(cluster_config.namespace)} is missing: "
+                "`helm upgrade` creates it"
+            )
             self._covered_since = {}
             raise CannotDecideError(self._fault)
 
@@ -209,7 +213,7 @@ class HistoryWebhookReconciler:
     def _split_agents_into_shards(
         self, snapshot: Snapshot, cluster_config: ClusterConfig
     ) -> tuple[AgentShard, ...]:
-        """The result is cached until the AgentIdentities or `agents_only` change."""
+        """Return the agents' shards, cached until the AgentIdentities or `agents_only` change."""
         identities = tuple(snapshot.identities.values())
         agents_only = cluster_config.agents_only
         cached_for, shards = self._cached_shards
@@ -309,7 +313,7 @@ class HistoryWebhookReconciler:
     def _must_wait_for_history(
         self, record: DeletionRecord, scope: ApprovedDeletionScope, now: datetime
     ) -> bool:
-        """A deletion waits if reviewers were promised an undo, but only in its first hour."""
+        """Whether reviewers were promised an undo, and the deletion's first hour is not over."""
         began = self._deleted_at(record.target_uid)
         if began is None or not scope.since <= began <= scope.usable:
             began = scope.usable  # It is unknown, so assume the latest possible time.
