@@ -1,9 +1,9 @@
 """Retains the PersistentVolumes of a deletion until its undo window ends.
 
 To retain a volume, the operator sets its reclaim policy to Retain, and saves the previous policy in
-an annotation on it. A *deletion record* (the manual's "retention record") is a ConfigMap that lists
-the volumes of one deletion. `record.py` has its format, and `store.py` caches and writes both
-volumes and records. Start with `reconciler.py`, whose `reconcile` lists the steps of each pass.
+an annotation on it. `record.py` has the format of a deletion record, which the manual calls a
+"retention record". `store.py` caches and writes both volumes and records. Start with
+`reconciler.py`, whose `reconcile` lists the steps of each pass.
 
 A volume is retained for one of three reasons:
 

@@ -1,13 +1,13 @@
 """Retains the bound volumes of environments with `retainVolumes: Always`.
 
-It does so before anybody deletes their PVCs (docs/operations/undo.md, Retain volumes always).
+The operator acts before their PVCs are deleted (docs/operations/undo.md, Retain volumes always).
 
 Everything that must outlive Countersign is in the volume's annotation (api/advance_retention.py).
 The reclaim policy Retain does the rest, so neither the webhook nor the operator has to run while a
 PVC is deleted.
 
-An approval or own work may retain the same volume. Their records then list it, but the annotation
-stays this one. reclaim.py says when the volume gets its policy back.
+An approval or own work may retain the same volume. Their records then list it, but it keeps the
+annotation of `retainVolumes: Always`. reclaim.py says when the volume gets its policy back.
 
 Each write to a volume has its resourceVersion as a precondition. If Kubernetes binds or releases
 the volume meanwhile, the write fails, and the next pass plans again.
@@ -67,7 +67,7 @@ class AdvanceRetentionReconciler:
         self._resets = ResetTracker()
 
     async def reconcile(self, snapshot: Snapshot) -> None:
-        """Raises CountersignError."""
+        """Writes the volumes that need it, and reports the result. Raises CountersignError."""
         now = self._clock.now().replace(microsecond=0)  # as in the annotation
         # The cache changes during a pass. The conditions must describe what this pass has checked.
         environments = list(snapshot.environments.values())
@@ -162,7 +162,7 @@ class AdvanceRetentionReconciler:
         if volume.advance is None:
             return None
         if volume.is_altered and not volume.claim_uid:
-            return None  # It may well be bound.
+            return None  # The volume could not be read in full, so it may be bound.
         if end := self._plan_end(volume, now):
             return end
         records = self._store.list_records_of(volume)
@@ -196,7 +196,7 @@ class AdvanceRetentionReconciler:
         self._copies.count_update(volume.uid)
 
     async def _try_write(self, now: datetime, write: _Write) -> None:
-        """One volume's failure must not keep the others from being retained."""
+        """Runs a write and notes any failure, so that the other volumes are still retained."""
         try:
             await write.run()
         except ConflictError:
@@ -208,7 +208,7 @@ class AdvanceRetentionReconciler:
     def _explain(
         self, unretained: Sequence[tuple[Volume, Sequence[ProtectedEnvironment]]]
     ) -> dict[str, dict[str, str]]:
-        """By environment and volume, why the volume is still not retained after this pass."""
+        """Returns why each volume is still not retained, by environment and volume name."""
         reasons: defaultdict[str, dict[str, str]] = defaultdict(dict)
         for planned, environments in unretained:
             volume = self._store.volumes.get(planned.name)

@@ -185,7 +185,7 @@ class ReleasedVolumeRecorder:
 
 
 def _build_claim(volume: JsonObject, retention: AdvanceRetention) -> Copy:
-    """The deleted PVC, for this volume. The volume supplies the fields that were not saved."""
+    """Builds the copy of the deleted PVC. The volume supplies the fields that were not saved."""
     spec = get_mapping(volume, "spec")
     saved = parse_json(retention.claim_copy)
     saved["spec"] = {

@@ -1,6 +1,6 @@
 """The rules of `retainVolumes: Always`, as pure functions.
 
-They decide which volumes are retained in advance, and what their annotation must say
+The rules decide which volumes are retained in advance, and what their annotation must say
 (docs/reference/retained-volumes.md).
 
 A volume is in one of three states. Only the last two have a deadline:
@@ -25,7 +25,7 @@ from countersign.features.undo.volumes.copies import Copy
 def select_retaining_environments(
     environments: Iterable[ProtectedEnvironment], volume: Volume
 ) -> list[ProtectedEnvironment]:
-    """Of the environments that cover the volume's namespace, those that retain it in advance."""
+    """Returns those environments of the volume's namespace that retain the volume in advance."""
     storage_class = volume.storage_class
     if volume.advance:
         storage_class = volume.advance.storage_class
@@ -100,7 +100,7 @@ def differ_only_in_copies(wanted: AdvanceRetention, stored: AdvanceRetention | N
 
 
 def _begin_retention(volume: Volume, period: timedelta) -> AdvanceRetention:
-    """Take over the saved policy from an approval or from own work, if one retains the volume."""
+    """Returns the first annotation, with any policy that an approval or own work has saved."""
     retention = AdvanceRetention(
         policy=volume.original_policy,
         period=period,

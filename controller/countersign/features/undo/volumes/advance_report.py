@@ -1,7 +1,7 @@
 """Reports on `retainVolumes: Always`, in conditions and metrics.
 
-They say whether each environment's volumes are retained, and how many released disks are retained
-and therefore still cost money.
+The reports say whether each environment's volumes are retained, and how many released disks are
+retained and therefore still cost money.
 """
 
 from collections.abc import Callable, Mapping, Sequence
@@ -24,7 +24,7 @@ _PLURAL: Final = "protectedenvironments"
 
 
 class AdvanceRetentionReporter:
-    """`set_metrics` takes the number of released volumes, and their size in bytes."""
+    """Writes the reports. `set_metrics` takes the number of released volumes, and their bytes."""
 
     def __init__(self, statuses: StatusWriter, set_metrics: Callable[[int, float], None]) -> None:
         self._statuses = statuses
@@ -60,7 +60,7 @@ class AdvanceRetentionReporter:
     async def _write_conditions(
         self, environment: ProtectedEnvironment, conditions: list[Condition]
     ) -> None:
-        """An environment that has none of these conditions, and needs none, is not written."""
+        """Writes these conditions and removes obsolete ones. With neither, it writes nothing."""
         meta = environment.meta
         stored = read_conditions(self._statuses.get_cached_status(_PLURAL, meta.name, meta.uid))
         wanted = {each.type for each in conditions}
@@ -83,7 +83,9 @@ def _build_retained_condition(
             VOLUMES_RETAINED,
             holds=False,
             reason="NoRetentionPeriod",
-            message="retainVolumes is Always, but keepDeleted is 0s, so this environment retains no volumes. Set keepDeleted to a longer time.",
+            message="retainVolumes is Always, but keepDeleted is 0s, "
+            "so this environment retains no volumes. "
+            "Set keepDeleted to a longer time.",
         )
     failures = sorted(f"{name} ({reason})" for name, reason in unretained.items() if reason)
     if failures:
@@ -91,8 +93,10 @@ def _build_retained_condition(
             VOLUMES_RETAINED,
             holds=False,
             reason="NotRetained",
-            message=f"These volumes are not retained: {format_truncated_list(failures, _MAX_NAMES_LISTED)}. "
-            "Let that program leave the volume alone, or set its reclaim policy to Retain there. The operator tries again within an hour.",
+            message="These volumes are not retained: "
+            f"{format_truncated_list(failures, _MAX_NAMES_LISTED)}. "
+            "Let that program leave the volume alone, or set its reclaim policy to Retain there. "
+            "The operator tries again within an hour.",
         )
     if unretained:
         return Condition(
@@ -105,7 +109,8 @@ def _build_retained_condition(
         VOLUMES_RETAINED,
         holds=True,
         reason="Retained",
-        message=f"The disks of bound volumes stay for {render_duration(environment.keep_deleted)} after their PVCs are deleted.",
+        message="The disks of bound volumes stay "
+        f"for {render_duration(environment.keep_deleted)} after their PVCs are deleted.",
     )
 
 
@@ -115,5 +120,6 @@ def _build_released_condition(released: list[Volume]) -> Condition:
         RELEASED_VOLUMES,
         holds=True,
         reason="Retained",
-        message=f"Retained after their PVCs were deleted: {summary}. To list them, run: kubectl countersign undo",
+        message=f"Retained after their PVCs were deleted: {summary}. "
+        "To list them, run: kubectl countersign undo",
     )

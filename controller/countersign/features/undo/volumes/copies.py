@@ -37,7 +37,7 @@ _MAX_PACKED_BYTES: Final = 256 * 1024
 _MAX_OMITTED_PER_OBJECT: Final = 5
 _MAX_OMITTED_PER_RECORD: Final = 50
 _MAX_OMITTED_LENGTH: Final = 100
-# These restrict the pods of a namespace, or give them their user IDs.
+# Keys with these prefixes restrict the pods of a namespace, or give them their user IDs.
 _SAVED_FIRST: Final = ("pod-security.", "openshift.io/", "scheduler.alpha.kubernetes.io/")
 _ANY_PLACE: Final = ObjectLocation("", "v1", CLAIMS, "", "")
 
@@ -121,7 +121,7 @@ def _normalize_spec(spec: JsonObject) -> Json:
 
 
 def _fit(noun: str, entries: JsonObject, omitted: list[str]) -> Json:
-    """Returns the entries that fit, and adds the others, which are the largest, to `omitted`."""
+    """Returns the items that fit, and adds the others, which are the largest, to `omitted`."""
     sizes = {key: len(render_canonical_json({key: value})) for key, value in entries.items()}
     space = _MAX_SIZES[noun]
     selected = dict(entries)

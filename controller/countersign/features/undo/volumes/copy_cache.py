@@ -26,7 +26,7 @@ _PERIOD_SECONDS: Final = 900
 
 
 class CopyCache:
-    """`wake` is called when an object appears or is deleted."""
+    """Holds the latest copies. It calls `wake` when a namespace or PVC appears or is deleted."""
 
     def __init__(self, clock: Clock, watches: Watches, wake: Callable[[], object]) -> None:
         self._clock = clock
@@ -47,11 +47,11 @@ class CopyCache:
         self._watches.check((_NAMESPACES_PATH, _PVCS_PATH))
 
     def get_namespace(self, name: str) -> Copy | None:
-        """The namespace that has this name now."""
+        """Returns the copy of the namespace that has this name now, or None."""
         return self._existing.get(f"/{name}")
 
     def get_existing(self, namespaced_name: str, uid: str) -> Copy | None:
-        """The PVC NAMESPACE/NAME, or the namespace /NAME."""
+        """Returns the copy of the PVC NAMESPACE/NAME or namespace /NAME, if it has this UID."""
         copy = self._existing.get(namespaced_name)
         if copy is None or copy.uid != uid:
             return None

@@ -24,7 +24,7 @@ class CopyUpdateReconciler:
         self._saved: dict[str, set[Copy]] = {}  # by the record's UID
 
     async def reconcile(self) -> None:
-        """Raises CannotDecideError."""
+        """Rewrites the records whose PVCs or namespace have changed. Raises CannotDecideError."""
         self._cache.check()
         records = self._store.records.values()
         self._saved = {each.uid: self._saved.get(each.uid, set()) for each in records}

@@ -59,7 +59,10 @@ _TIMEOUT_SECONDS: Final = 10.0
 _FINAL_DELETIONS_WINDOW: Final = timedelta(seconds=10)
 _MAX_LOSSES_IN_RECORD: Final = 1000
 _MAX_LOSSES_IN_STATUS: Final = 5
-_UNKNOWN_LOSSES_MESSAGE: Final = "perhaps Secrets and other objects, since the history missed deletions (the webhook's log may name them)"
+_UNKNOWN_LOSSES_MESSAGE: Final = (
+    "perhaps Secrets and other objects, since the history missed deletions "
+    "(the webhook's log may name them)"
+)
 
 
 async def _read_inventory_item(live_reader: LiveReader, target: Target) -> InventoryItem | None:

@@ -35,7 +35,7 @@ _log: Final = logging.getLogger(__name__)
 # the maximum number of deleted PVCs' disks that are retained per creator, since cloud providers
 # limit the number of disks
 _MAX_DISKS_PER_CREATOR: Final = 50
-# The time limit for one call in seconds, so that the other reconcilers get their turn.
+# The time limit for one pass in seconds, so that the other reconcilers get their turn.
 _TIME_BUDGET: Final = 1.0
 _TIMEOUT_SECONDS: Final = 5.0
 
@@ -76,6 +76,7 @@ class OwnWorkRetainer:
         await run_in_order(volumes, partial(self._retain_if_young, snapshot, stop_at))
 
     async def _retain_if_young(self, snapshot: Snapshot, stop_at: float, volume: Volume) -> None:
+        """Retains the volume if it is new enough to be own work, unless `stop_at` has passed."""
         namespace = snapshot.namespaces.get(volume.namespace)
         if namespace is None or volume.created is None or volume in self._not_own_work:
             return
@@ -139,7 +140,10 @@ class OwnWorkRetainer:
             await self._store.retain_volume(volume, record.name, retain_until, creator)
 
     async def release_volumes_over_limit(self) -> None:
-        """Drops the disks of the shortest-lived PVCs, which most likely held scratch data."""
+        """Gives up the released disks that exceed their creator's limit, which may erase them.
+
+        The disks of the shortest-lived PVCs go first, since they most likely held scratch data.
+        """
         now = self._clock.now()
         by_creator: defaultdict[str, list[tuple[Volume, DeletionRecord]]] = defaultdict(list)
         for volume in self._store.volumes.values():

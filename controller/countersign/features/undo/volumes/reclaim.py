@@ -35,7 +35,7 @@ class Reclaim(NamedTuple):
     spec: Json
     """A patch of the volume's spec. If it is empty, the volume stays on Retain."""
     annotation: RetentionAnnotation | None = None
-    """Set if another record takes the volume over. Otherwise the retention ends."""
+    """The new annotation if another record takes the volume over. With None, retention ends."""
 
 
 def plan_reclaim(
@@ -93,6 +93,7 @@ def _is_past_deadline(store: RetentionStore, volume: Volume, now: datetime) -> b
 def _find_other_running_record(
     store: RetentionStore, volume: Volume, reason: ReclaimReason, now: datetime
 ) -> DeletionRecord | None:
+    """Returns another record that has not ended and still needs the volume, or None."""
     if reason is ReclaimReason.DISCARD:
         return find_record_outlasting_discard(store.list_records_of(volume), volume, now)
     for record in store.list_records_of(volume):

@@ -71,6 +71,8 @@ class _PvcLookup:
 
 @dataclass(frozen=True, slots=True)
 class HistoryHooks:
+    """What the retention of volumes needs from the history. operator_wiring.py supplies it."""
+
     enabled: bool
     """Whether the history is switched on."""
     secrets: bool
@@ -273,7 +275,10 @@ class RetentionReconciler:
         return self._promise_objects(change_request, retention)
 
     def _summarize_volumes(self, request: ChangeRequest, volumes: Sequence[Volume]) -> Retention:
-        """A volume that may be another application's is retained, but not counted as the target's."""
+        """Returns the number and the total size of the target's volumes.
+
+        A volume that may be another application's is retained, but is not counted here.
+        """
         lookup = self._lookups.get(request.meta.name)
         assumed = lookup.pvcs.assumed if lookup else frozenset()
         return summarize_volume_count_and_size(
@@ -321,7 +326,7 @@ class RetentionReconciler:
         return [volume for volume in bound if volume.namespaced_pvc_name in claims]
 
     async def _find_pvcs_at_risk(self, change_request: ChangeRequest) -> PvcsAtRisk:
-        """Raises CannotDecideError.
+        """Returns the PVCs that may be deleted with the target. Raises CannotDecideError.
 
         A slow lookup is repeated less often, even if it has failed, because all other change
         requests wait for it.
@@ -438,9 +443,10 @@ class RetentionReconciler:
         await run_in_order(steps, lambda step: step())
 
     async def _retain_altered_volumes(self) -> None:
-        """Sets the volumes to Retain whose PVC or policy may be missing, and so hide a reason to.
+        """Sets to Retain the volumes that were not read in full, and may lack their PVC or policy.
 
-        It saves no policy, since that may be unknown.
+        The missing fields may hide a reason to retain them. No previous policy is saved, since it
+        may be unknown.
         """
         altered = {
             volume

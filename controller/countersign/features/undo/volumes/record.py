@@ -1,4 +1,4 @@
-"""The deletion record: a ConfigMap that lists the retained volumes of one deletion.
+"""The stored format of a deletion record, with its parser.
 
 The operator writes it, and `undo` and `discard` annotate it. Both read it with the parser here, so
 this module must import nothing that slows the plugin's start. A record outlasts an upgrade or a
@@ -79,7 +79,7 @@ class RecordedVolume(NamedTuple):
     """The deleted PVC, as NAMESPACE/NAME."""
     size: str
     uid: str
-    """That of the deleted PVC."""
+    """The UID of the deleted PVC."""
     policy: str
     """The reclaim policy that the volume had before."""
 
@@ -91,7 +91,7 @@ class DeletionRecord(NamedTuple):
     target_uid: str
     requester: str
     approved: datetime
-    """For own work, when the volume was retained. For a released volume, when its PVC was gone."""
+    """When the operator retained the data or, for a released volume, when its PVC was gone."""
     until: datetime
     volumes: Sequence[RecordedVolume]
     signers: Sequence[str] = ()
@@ -107,7 +107,7 @@ class DeletionRecord(NamedTuple):
     is_saved_before_trigger: bool = False
     """Whether the target is a PVC that was saved before an update made another tool delete it."""
     inventory: str = ""
-    """See features/undo/history/inventory.py."""
+    """The objects that the approved deletion was going to remove (history/inventory.py)."""
 
     # Only a stored record has the following fields.
     uid: str = ""
@@ -152,7 +152,7 @@ class DeletionRecord(NamedTuple):
 
     @property
     def target_description(self) -> str:
-        """Such as `namespace payments`."""
+        """The target as messages name it, such as `namespace payments`."""
         group, _, resource, namespace, name = self.target
         return format_target(TargetView(group, resource, "", namespace, " ".join(name.split())))
 
@@ -162,7 +162,7 @@ class DeletionRecord(NamedTuple):
 
     @property
     def namespaces(self) -> list[str]:
-        """A cluster-scoped owner may have PVCs in several namespaces."""
+        """The namespaces of the target and its PVCs. A cluster-scoped owner may have several."""
         found = {volume.claim.partition("/")[0] for volume in self.volumes}
         return sorted({*found, self.target.effective_namespace} - {""})
 
@@ -173,6 +173,7 @@ class DeletionRecord(NamedTuple):
         return now >= self.until
 
     def includes(self, entry: HistoryEntry) -> bool:
+        """Whether the entry belongs to this deletion, or was built from a copy in this record."""
         is_in_scope = self.scope is not None and self.scope.includes_history_entry(entry)
         return is_in_scope or entry.name == self.name
 
@@ -217,7 +218,7 @@ class DeletionRecord(NamedTuple):
 def find_record_outlasting_discard(
     records: Sequence[DeletionRecord], volume: "Volume", now: datetime
 ) -> DeletionRecord | None:
-    """Returns a running record that still needs a volume of the discarded ones among `records`.
+    """Returns a record that still needs the volume although another was discarded, or None.
 
     The operator then keeps the volume, and `discard` says so. Two kinds of record do not count:
 
@@ -241,7 +242,7 @@ def find_record_outlasting_discard(
 
 
 def parse_deletion_record(config_map: JsonObject) -> DeletionRecord:
-    """Raises ValueError if any part is malformed, so that no reader meets that part later."""
+    """Parses a record. Raises ValueError for any malformed part, so no reader meets it later."""
     annotations = get_string_map(config_map, "metadata", "annotations")
     data = get_string_map(config_map, "data")
     stored = parse_json(data.get(RECORD_KEY, ""))
@@ -295,7 +296,7 @@ def _parse_volume(entry: JsonObject) -> RecordedVolume:
 
 
 def unpack_manifests(packed: str) -> list[Json]:
-    """Raises ValueError."""
+    """Decodes the manifests stored under OBJECTS_KEY. Raises ValueError if they are damaged."""
     if not packed:
         return []
     try:

@@ -1,6 +1,6 @@
 """Carries each deletion record to its end: an undo, `discard`, its deadline or an unused approval.
 
-It works from the record, and from the annotation on each volume, which outlives a deleted record.
+The operator works from the record, and from each volume's annotation, which outlives the record.
 """
 
 import logging
@@ -126,7 +126,7 @@ class RecordLifecycleReconciler:
         await self._statuses.write_status(StatusReport("changerequests", request.meta, (undone,)))
 
     async def _reclaim(self, volumes: Sequence[Volume], reason: ReclaimReason) -> bool:
-        """Returns whether the record no longer retains any of these volumes."""
+        """Tries to end the volumes' retention. Returns whether the record retains none of them."""
         action = partial(reclaim, self._store, reason=reason, now=self._clock.now())
         return all(await run_in_batches(volumes, action))
 
@@ -215,7 +215,7 @@ class RecordLifecycleReconciler:
     async def _free_volume(
         self, record: DeletionRecord, allowed_namespaces: Collection[str], listed: RecordedVolume
     ) -> bool:
-        """Returns whether the undo has nothing more to do for this volume."""
+        """Takes the next step to let a restored PVC bind. Returns whether no step is left."""
         volume = self._store.volumes.get(listed.name)
         if volume is None:
             return True

@@ -1,8 +1,8 @@
 """Keeps the operator from retaining the same volume in an endless loop.
 
-Another program may keep undoing the retention, or the API server may reject the write. The operator
-retains a volume three times. If that does not last, it tries once an hour. After a rejected write,
-it waits 30 seconds.
+Another program may keep undoing the retention (a *reset*), or the API server may reject the write.
+The operator retains a volume three times. If that does not last, it tries once an hour. After a
+rejected write, it waits 30 seconds.
 """
 
 from collections.abc import Collection

@@ -131,7 +131,7 @@ async def describe_unrestorable_objects(
 
 
 async def _describe_pods_without_controller(api: Api, namespace: str) -> list[str]:
-    """Names the first few such pods of the namespace, and counts the rest."""
+    """Names the namespace's first few pods without a controller, and counts the rest."""
     pods = []
     path = f"/api/v1/namespaces/{namespace}/pods"
     async for page in api.list_pages(path, accept=METADATA_ONLY, timeout=_TIMEOUT_SECONDS):
@@ -247,7 +247,10 @@ async def describe_data_left_to_finalizers(
     if not finalizers:
         return []
     return [
-        f"data elsewhere that its controller may delete, such as a cloud database or a snapshot ({describe_finalizers(finalizers)})"
+        (
+            "data elsewhere that its controller may delete, "
+            f"such as a cloud database or a snapshot ({describe_finalizers(finalizers)})"
+        )
     ]
 
 
@@ -266,7 +269,8 @@ async def describe_custom_contents(api: Api, target: Target, snapshot: Snapshot)
     lost = []
     if objects := format_truncated_list(found, _MAX_LISTED_NAMES):
         lost.append(
-            f"data that controllers may delete with {objects}, of which at most the manifests are restorable"
+            f"data that controllers may delete with {objects}, "
+            "of which at most the manifests are restorable"
         )
     if kinds := format_truncated_list(sorted(map(str, custom.unread)), _MAX_LISTED_NAMES):
         lost.append(f"the data of any {kinds} in it ({_UNLISTED})")
@@ -277,7 +281,10 @@ async def _may_delete_data(api: Api, target: Target) -> bool:
     """Whether the target's controller deletes data with it. True if that cannot be read."""
     if target.kind != APPLICATIONS:
         return True
-    path = f"/apis/{target.group}/{target.version}/namespaces/{target.namespace}/{target.resource}/{target.name}"
+    path = (
+        f"/apis/{target.group}/{target.version}"
+        f"/namespaces/{target.namespace}/{target.resource}/{target.name}"
+    )
     try:
         live = await api.get(path, timeout=_TIMEOUT_SECONDS)
     except ApiError:

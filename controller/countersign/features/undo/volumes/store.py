@@ -210,7 +210,7 @@ class RetentionStore:
     ) -> None:
         """Set the volume to Retain, and save its previous reclaim policy in an annotation."""
         if volume.advance:
-            # The record lists the volume, which retains it. Its annotation must get no deadline.
+            # Being listed in the record retains the volume. Its annotation must get no deadline.
             retention = volume.advance._replace(
                 policy=volume.original_policy, creator=creator or volume.advance.creator
             )
