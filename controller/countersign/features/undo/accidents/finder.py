@@ -24,7 +24,7 @@ from countersign.kube.document import get_uid, is_terminating
 from countersign.operator.accidents import Accident
 
 _SETTLING_TIME: Final = timedelta(seconds=10)
-"""How long the other entries of a deletion get to arrive. It is also the least pause between reads."""
+"""How long to wait for a deletion's other entries, and the shortest pause between reads."""
 _LONGEST_PAUSE: Final = timedelta(minutes=5)
 _LONGEST_REQUEST: Final = timedelta(minutes=1)
 # The operator may not list CRDs, so it reads them one by one.
@@ -148,7 +148,7 @@ class HistoryAccidentFinder:
     def _note_denied_attempts(
         self, deletions: Sequence[HistoryEntry], existing: Mapping[str, bool], now: datetime
     ) -> None:
-        """An attempt was denied if it is over, and its object exists and is not terminating.
+        """Notes as denied each finished attempt whose object exists and is not terminating.
 
         `existing` comes from `_read_existing`. Entries that have left the history are forgotten.
         """

@@ -21,7 +21,7 @@ _INERT_NAME: Final = re.compile(r"[a-z0-9][-a-z0-9]*")
 def group_deletions(cascades: Cascades) -> list[list[HistoryEntry]]:
     """Groups what one user deleted in a namespace in one prune, with all that it caused.
 
-    Each group begins with the latest deletion that no other caused.
+    Each group begins with its latest root.
     """
     prunes = []
     latest: dict[tuple[str, str], list[HistoryEntry]] = {}
@@ -56,7 +56,10 @@ def find_intended_uids(entries: Iterable[HistoryEntry], cascades: Cascades) -> s
 
 
 def describe_accident(group: Sequence[HistoryEntry], gone: Iterable[HistoryEntry]) -> Accident:
-    """`gone` are the group's namespaces, PVCs and CRDs that were read to be gone."""
+    """Returns what a notification says about one group from `group_deletions`.
+
+    `gone` are the group's namespaces, PVCs and CRDs that a live read showed to be gone.
+    """
     # A namespace or a CRD comes before its PVCs.
     named = sorted(gone, key=lambda entry: (bool(entry.place.namespace), -_measure_lifetime(entry)))
     causes = _find_causes(group, named)
@@ -75,7 +78,7 @@ def describe_accident(group: Sequence[HistoryEntry], gone: Iterable[HistoryEntry
 def _find_causes(
     group: Sequence[HistoryEntry], named: Sequence[HistoryEntry]
 ) -> list[HistoryEntry]:
-    """The deletions that led to the `named` ones, if Kubernetes deleted any of these as a dependent.
+    """Returns the roots of the `named` deletions, if Kubernetes deleted any as a dependent.
 
     Whoever may edit an object can give it any owner, so the owner's deleter may not know of it.
     """
@@ -102,11 +105,11 @@ def _measure_lifetime(entry: HistoryEntry) -> timedelta:
 
 
 def _format_undo_arguments(group: Sequence[HistoryEntry]) -> str:
-    """An entry's name selects its deletion with all that it caused, or with a namespace's prune.
+    """Returns the arguments with which `undo` selects this group.
 
-    Usernames and the names of objects stay out: escaped, they would select nothing, and otherwise
-    chat services would make links of them. Returns "", which lists all deletions, for a forged
-    entry.
+    An entry's name selects its cascade, or a namespace's prune. Usernames and the names of objects
+    stay out: escaped, they would select nothing, and otherwise chat services would make links of
+    them. For a forged entry the result is "", with which `undo` lists all deletions.
     """
     name = group[0].name
     namespace = group[0].place.namespace
