@@ -33,6 +33,7 @@ from countersign.policies.objects import get_collection_path
 def add_undo_to_operator(
     context: OperatorContext, admission_compiler: AdmissionCompiler
 ) -> OperatorExtension:
+    """Builds the reconcilers, and returns them in the order in which the operator runs them."""
     settings = context.settings
     retention_store = RetentionStore(
         context.api,

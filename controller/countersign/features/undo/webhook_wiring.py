@@ -32,6 +32,7 @@ from countersign.webhook.extension import WebhookContext, WebhookExtension
 
 
 def add_undo_to_webhook(context: WebhookContext) -> WebhookExtension:
+    """Builds the history's routes and recorders. The extension is empty if the history is off."""
     api = context.api
     settings = context.settings
     dependencies = context.dependencies
@@ -43,7 +44,8 @@ def add_undo_to_webhook(context: WebhookContext) -> WebhookExtension:
         return WebhookExtension()
 
     writer = HistoryEntryWriter(api, counter, creations, store=store)
-    # These objects are already deleted, so their copies wait as long as the API server allows.
+    # Under `recordDeletions: Always`, and for a CRD's objects, a deletion goes on without its copy.
+    # So the write of that copy waits as long as the API server allows.
     always_writer = HistoryEntryWriter(api, counter, creations, store=store, write_timeout=60)
     clock = context.server_clock
     coverage = CoverageReporter(CoverageStore(api, clock, store=store), clock)
