@@ -1,7 +1,7 @@
 """Writes a plan to the cluster, with the caller's own permissions.
 
 Start with `apply_plan` in `applier.py`. It takes the steps through the stages that `order.py`
-defines, and returns those that failed. Two stages have a file of their own: `binding.py` binds
+defines, and collects those that failed. Two stages have a file of their own: `binding.py` binds
 restored PVCs to their old volumes, and `webhooks.py` waits for the backends of restored webhooks.
 The operator frees those volumes and revokes the approvals of the deletion. `records.py` asks it to,
 by annotating the deletion record.
@@ -17,7 +17,7 @@ Only `replacement.py` deletes a live object in order to create it again. It trie
 dry run first. `pod_security.py` finds out whether a workload's new pods would be denied, and
 `quotas.py` reads the denial of a ResourceQuota.
 
-Before the question, `foresight.py` takes out the steps that the user's roles do not allow, and
+Before the user confirms the plan, `foresight.py` skips the steps that their roles do not allow, and
 those that depend on a skipped step.
 
 With `--dry-run`, `trial.py` runs instead of `applier.py`, and sends the writes as dry runs.

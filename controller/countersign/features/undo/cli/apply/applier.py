@@ -86,6 +86,7 @@ def apply_plan(
 
 
 def _apply_steps(context: Context, plan: Plan, journal: UndoJournal, writer: Writer) -> None:
+    """Creates the namespaces, revokes the deletion's approvals, and applies the other steps."""
     for step in plan.steps:
         if step.action is UndoAction.CANNOT:
             writer.fail(step, *step.obstacles)
@@ -99,7 +100,7 @@ def _apply_steps(context: Context, plan: Plan, journal: UndoJournal, writer: Wri
     try:
         deleted = delete_newer_claims(context, writer, writer.drop_failed(plan.steps), namespaces)
         _apply_around_webhooks(context, plan, writer, [*steps, *deleted], namespaces)
-    except KeyboardInterrupt:
+    except KeyboardInterrupt:  # Create again what was already deleted for a replacement.
         begun = writer.wait_for_free_names(writer.list_begun_replacements())
         _apply_stages(context, plan, writer, [*_list_claims_of(begun, steps), *begun], namespaces)
         raise
@@ -155,7 +156,7 @@ def _apply_stages(
 
 
 def _list_claims_of(workloads: Sequence[UndoStep], steps: Sequence[UndoStep]) -> list[UndoStep]:
-    """Returns the steps that restore the workloads' PVCs. A workload would create them empty."""
+    """Returns the steps that restore the workloads' PVCs, which must not return empty."""
     claims = []
     for step in steps:
         if step.is_claim and any(may_use_claim(user.wanted, step.place) for user in workloads):
@@ -204,7 +205,8 @@ def _require_namespaces(
     for record in plan.records:
         if any(name not in namespaces for name in record.namespaces):
             raise CountersignError(
-                "The namespace could not be created, so nothing in it was restored. Fix the error above, then run the same command again."
+                "The namespace could not be created, so nothing in it was restored. "
+                "Fix the error above, then run the same command again."
             )
     for step in steps:
         lacks_namespace = step.place.namespace and step.place.namespace not in namespaces
@@ -231,7 +233,7 @@ def _find_approvals_to_revoke(
 def _wait_for_definitions(context: Context, steps: Sequence[UndoStep]) -> None:
     """Waits until the API server serves the restored CRDs, which takes a moment.
 
-    A timeout is no error here, because the steps of the CRD's objects then fail with their own.
+    A timeout is no error here, because the steps of the CRD's objects then report the failure.
     """
     definitions = [
         step.place for step in steps if step.place.qualified_resource == DEFINITIONS and step.wanted

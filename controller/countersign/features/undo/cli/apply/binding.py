@@ -1,4 +1,8 @@
-"""Binds restored PVCs to their old PersistentVolumes. The functions raise CountersignError."""
+"""Binds restored PVCs to their old PersistentVolumes. The functions raise CountersignError.
+
+A retained volume's claimRef still has the UID of the deleted PVC, so no new PVC can bind it until
+Countersign's operator frees it. In this module, `namespaces` maps names to UIDs (records.py).
+"""
 
 from collections.abc import Callable, Mapping, Sequence
 from functools import partial
@@ -100,7 +104,8 @@ def _retain_newer_volume(context: Context, claim: UndoStep) -> None:
     if get_string(volume, "spec", "persistentVolumeReclaimPolicy") != "Retain":
         raise UnsafeReplacementError(claim, StepCause.NOT_RETAINED.of(name))
     context.terminal.print_line(
-        f"{remains}, whose reclaim policy is now Retain. Delete that volume yourself when you no longer need it."
+        f"{remains}, whose reclaim policy is now Retain. "
+        "Delete that volume yourself when you no longer need it."
     )
 
 
@@ -161,7 +166,11 @@ def _free_old_volumes(
 
 
 def _wait_for_operator(context: Context, is_done: Callable[[], bool], description: str) -> None:
-    remedy = f"Check that Countersign's operator is running: kubectl -n {context.records[0].own_namespace} get pods. Then run the same command again to continue."
+    remedy = (
+        "Check that Countersign's operator is running: "
+        f"kubectl -n {context.records[0].own_namespace} get pods. "
+        "Then run the same command again to continue."
+    )
     wait_until(context.terminal, is_done, description, remedy)
 
 

@@ -1,4 +1,8 @@
-"""Builds what the writer sends to the API server."""
+"""Turns a step's copy into the documents that writer.py sends to the API server.
+
+A restore may take several writes. For example, Strimzi's Kafka is created with an annotation that
+pauses its controller, then gets its old status, and at the end loses that annotation (add_ons.py).
+"""
 
 from collections.abc import Sequence
 
@@ -27,6 +31,7 @@ from countersign.kube.document import (
 
 
 def is_created_paused(step: UndoStep) -> bool:
+    """Whether an annotation pauses the object's controller until the old status is restored."""
     return any(row.waits_for_status for row in find_add_ons(step.place, step.wanted))
 
 
@@ -35,6 +40,10 @@ def _list_temporary_annotations(step: UndoStep) -> list[str]:
 
 
 def build_creation(step: UndoStep, owners: Sequence[JsonObject]) -> Json:
+    """Returns the manifest that creates the object again, with `owners` as its ownerReferences.
+
+    A namespace or PVC loses keys such as `janitor/ttl`, so that no cleaner deletes it again.
+    """
     made = build_restore_manifest(step.place, step.wanted)
     metadata = made["metadata"]
     for key in list_time_to_live_keys(step.place, made):
@@ -68,7 +77,7 @@ def build_update(step: UndoStep) -> JsonObject:
 
 
 def set_old_status(step: UndoStep, live: Json) -> None:
-    """Puts the old status into `live`, except for the conditions, if `live` has any.
+    """Puts the old status into `live`, but keeps any conditions that `live` has.
 
     If a controller has written a status since the restore, that is the true one, and nothing is
     changed. An object that was created paused always gets the old status, since its controller
@@ -86,9 +95,9 @@ def set_old_status(step: UndoStep, live: Json) -> None:
 
 
 def hand_over(step: UndoStep, live: Json) -> None:
-    """Gives the object back to its field managers and its controller.
+    """Edits `live` to have its previous field managers, and none of our temporary annotations.
 
-    Otherwise the next server-side apply, such as Helm's, would conflict with our field manager.
+    The next server-side apply, such as Helm's, would conflict with our field manager.
     """
     metadata = live["metadata"]
     earlier = [get_list(each.body, "managedFields") for each in step.changes]

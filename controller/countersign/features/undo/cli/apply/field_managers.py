@@ -1,6 +1,7 @@
-"""Returns reverted fields to their previous field managers.
+"""Gives reverted fields back to their previous field managers.
 
-This keeps server-side apply working.
+If `undo` reverts a Deployment's image, it becomes the manager of that field in `managedFields`.
+Helm's next server-side apply of another image would then fail with a conflict.
 """
 
 from collections.abc import Iterator, Sequence
@@ -11,6 +12,7 @@ from countersign.kube.document import Json, JsonObject, get_mapping, get_string
 def _list_managed_field_paths(
     tree: JsonObject, path: tuple[str, ...] = ()
 ) -> Iterator[tuple[str, ...]]:
+    """Yields the path of each field in a `fieldsV1` tree, where the key "." means its parent."""
     for key, below in tree.items():
         if below:
             yield from _list_managed_field_paths(below, (*path, key))
@@ -27,7 +29,7 @@ def restore_field_managers(
     earlier_managed_fields: Sequence[Sequence[JsonObject]],
     our_manager: str,
 ) -> list[JsonObject]:
-    """Return `current_managed_fields` without `our_manager`.
+    """Returns `current_managed_fields` without `our_manager`.
 
     Each field of that manager goes to its owners in the first snapshot of `earlier_managed_fields`
     that has the field.

@@ -1,7 +1,7 @@
-"""Takes out of a plan the steps that are known to fail, so that the plan does not promise them.
+"""Skips the steps that are known to fail, so that the printed plan does not promise them.
 
-These are the steps that the user's roles do not allow, and those that depend on a skipped step.
-The user gets the rest. The functions raise KubectlError.
+For example, if the user's roles do not allow them to restore a PVC, its step is skipped, and so is
+that of the deleted StatefulSet that uses it. Other steps stay. The functions raise KubectlError.
 """
 
 from collections.abc import Iterator, Mapping, Sequence
@@ -41,7 +41,7 @@ class FeasiblePlan(NamedTuple):
 
 
 def skip_infeasible_steps(context: Context, selection: Selection, plan: Plan) -> FeasiblePlan:
-    """A ServiceAccount may be an agent, which is told whom to ask when it is denied (dialog.py)."""
+    """Skips the steps that the user may not take, and those that depend on a skipped step."""
     required = _list_requirements(context, selection, plan)
     needed = {permission for own in required.values() for permission, _ in own}
     needed.update(map(_build_annotating, plan.records))
@@ -49,6 +49,7 @@ def skip_infeasible_steps(context: Context, selection: Selection, plan: Plan) ->
     if plan.has_work:
         needed.add(saving)
     denied = find_denied(context.cluster, needed)
+    # A ServiceAccount may be an agent. Let it try, since a denial tells it whom to ask (dialog.py).
     if denied and read_username(context.cluster).startswith("system:serviceaccount:"):
         denied = set()
     obstacles = {}
@@ -63,14 +64,14 @@ def skip_infeasible_steps(context: Context, selection: Selection, plan: Plan) ->
 def _list_requirements(
     context: Context, selection: Selection, plan: Plan
 ) -> dict[ObjectLocation, list[_Requirement]]:
-    """For each step, the requirement that best explains a denial comes first."""
+    """Returns what each step requires. The permission that best explains a denial is first."""
     recreated = {step.place for step in list_recreated(plan.steps, replace=context.options.replace)}
     approvals = _find_approvals(context, selection, plan)
     required = {}
     for step in plan.steps:
         is_recreated = step.place in recreated
         own = []
-        if StepCause.CLAIM_TAKEN in step.causes:  # Its remedy is a run that does these.
+        if StepCause.CLAIM_TAKEN in step.causes:  # Its remedy, --replace, deletes the PVC.
             why = StepCause.MAY_NOT_REPLACE.of()
             own.append((build_permission("delete", step.place), why))
         elif step.writes or is_recreated:
@@ -84,9 +85,9 @@ def _list_requirements(
 def _find_approvals(
     context: Context, selection: Selection, plan: Plan
 ) -> dict[ObjectLocation, list[DeletionRecord]]:
-    """Returns for each write the approved deletions that it undoes, or that could undo it again.
+    """Returns, for each written object, the records whose approvals must end with that write.
 
-    Such a write is made only together with the end of that approval.
+    An approval must end if the step undoes its deletion, or if it allows deleting the object again.
     """
     approved = [record for record in plan.records if record.kind is RecordKind.APPROVED]
     writes = [step for step in plan.steps if step.writes]
@@ -137,6 +138,7 @@ def _require_writing(
 def _require_saving(
     context: Context, step: UndoStep, *, is_recreated: bool
 ) -> Iterator[_Requirement]:
+    """Yields the permissions for saving the live object, if the step must fail without a copy."""
     is_precious = is_recreated or (overwrites(step) and is_lost_unless_saved(step))
     if context.options.accept_loss or not (is_precious and context.reader.store.is_on):
         return
@@ -144,7 +146,7 @@ def _require_saving(
     permissions = [Permission("create", "", "configmaps", history)]
     if must_store_history_in_secret(step.place):
         permissions.append(Permission("create", "", "secrets", history))
-    if is_recreated:  # Finding what it owns takes a list of every kind. Most roles lack this one.
+    if is_recreated:  # Finding its dependents lists every kind. Most roles may not list Secrets.
         permissions.append(Permission("list", "", "secrets", step.place.namespace))
     for permission in permissions:
         yield permission, StepCause.MAY_NOT_SAVE.of(permission.describe())
@@ -161,7 +163,10 @@ def _is_part_of(step: UndoStep, record: DeletionRecord) -> bool:
 def _skip_denied(
     steps: Sequence[UndoStep], denials: Mapping[ObjectLocation, StepNote]
 ) -> list[UndoStep]:
-    """PVCs are replaced together with their workloads, and a Helm upgrade is reverted as a whole."""
+    """Returns all steps, having skipped the denied ones and those that only work with them.
+
+    PVCs are replaced together with their workloads, and a Helm upgrade is reverted as a whole.
+    """
     writes = {step.place for step in steps if step.writes}
     obstacles = {place: note for place, note in denials.items() if place in writes}
     group = [step.place for step in list_replaced_with_claims(steps)]
@@ -192,9 +197,10 @@ def _skip_dependents(steps: Sequence[UndoStep]) -> list[UndoStep]:
 def _is_still_undone(
     record: DeletionRecord, plan: Plan, steps: Sequence[UndoStep], denied: set[Permission]
 ) -> bool:
-    """Whether the operator is still asked to act on the record, now that only `steps` are left.
+    """Whether the plan keeps the record, once its steps have been reduced to `steps`.
 
-    If the user may not end an approval, and no step says so, `check_permission` must fail for it.
+    If the user may not end an approval, and no step has an obstacle, the record stays, so that
+    `check_permission` (records.py) reports the denial.
     """
     if _build_annotating(record) in denied:
         is_open = record.kind is RecordKind.APPROVED and not record.restoring_into

@@ -1,4 +1,10 @@
-"""Records in the history what `undo` is about to overwrite, and which changes it has finished."""
+"""Writes the history entries of `undo` itself, which serve two purposes:
+
+- They save what a run overwrites, deletes and creates, so that the run can be reversed.
+- A last entry marks the finished changes as undone, so that no later run reverts them again.
+
+Each entry is a ConfigMap. The body of a `sealed` entry, such as a Secret's copy, is in a Secret.
+"""
 
 import secrets
 from collections.abc import Iterator, Mapping, Sequence
@@ -79,6 +85,7 @@ class UndoJournal:
         self.name = f"undo-{secrets.token_hex(6)}"
         self.has_saved = False
         self.fault = "the history is turned off in this cluster"
+        """Why the last failed write has failed. It means nothing before a failure."""
 
     @cached_property
     def username(self) -> str:
@@ -95,7 +102,7 @@ class UndoJournal:
         """
         if not writes:
             return set()
-        # Ctrl-C does not interrupt that thread, so no entry is left without its body.
+        # Ctrl-C does not interrupt a worker thread, so no entry is left without its body.
         unsaved: set[ObjectLocation] = run_concurrently(partial(self._record_writes, writes))[0]
         return unsaved
 
@@ -142,10 +149,7 @@ class UndoJournal:
         }
 
     def mark_undone(self, steps: Sequence[UndoStep]) -> bool:
-        """Marks the changes that these steps have verified as undone.
-
-        Returns False if that failed.
-        """
+        """Marks the finished changes of verified steps as undone. Returns False on failure."""
         finished = [mark for step in steps for mark in _list_finished_changes(step)]
         finished += [(name, []) for name in self._list_deletions_of_bound_claims(steps)]
         done = {name: left for name, left in finished if not self._is_marked(name, left)}
@@ -160,7 +164,10 @@ class UndoJournal:
         return bool(self._create_objects("configmaps", [head]))
 
     def _list_deletions_of_bound_claims(self, steps: Sequence[UndoStep]) -> Iterator[str]:
-        """A PVC may return as it was saved with its disk. Its step then lacks the history's entry."""
+        """Yields the names of the entries that record the deletion of a PVC that is back.
+
+        If the PVC's copy came from its volume, its step lacks that entry. The volume links the two.
+        """
         volumes = {
             step.place: get_volume_name(step.wanted)
             for step in steps
@@ -180,6 +187,7 @@ class UndoJournal:
     def _build_history_entry(
         self, location: ObjectLocation, operation: str, undo_steps: Sequence[UndoStep], size: int
     ) -> HistoryEntry:
+        """Returns a header that is kept as long as the steps' entries were, and at least a day."""
         now = SystemClock().now()
         spans = (each.entry.until - each.entry.at for step in undo_steps for each in step.changes)
         until = now + max([_MIN_RETENTION, *spans])
@@ -215,6 +223,7 @@ class UndoJournal:
         return {get_name(document): document for document in made if document}
 
     def _create_object(self, path: str, document: JsonObject) -> JsonObject | None:
+        """Returns the created object. If the request fails, sets `fault` and returns None."""
         try:
             try:
                 return get_mapping(

@@ -1,6 +1,7 @@
-"""The order in which objects are restored.
+"""Decides in which order a plan is written, and which steps must be skipped if others fail.
 
-What a controller would make anew returns before the object that sets that controller off.
+Controllers react to each restored object at once. For example, a StatefulSet that returned before
+its PVCs would get new, empty ones. So whatever a controller would create anew is restored first.
 """
 
 from collections.abc import Iterable, Iterator, Sequence
@@ -26,18 +27,23 @@ _RESTRICTING_KINDS: Final = (
 
 
 class Stage(Enum):
+    """A group of steps. Every undo writes the stages in this order (but see webhooks.py)."""
+
     NAMESPACES = auto()
     CLAIMS = auto()
     """PVCs come before the workloads and operators that would create them empty."""
     DELETIONS_AND_DEFINITIONS = auto()
+    """New objects are deleted, and CRDs are restored."""
     PAUSED_OWNERS_OF_SECRETS = auto()
-    """Their controllers would delete a Secret whose owner is absent (add_ons.py)."""
+    """Objects such as KafkaUsers, whose controller deletes a Secret without them (add_ons.py)."""
     SECRETS = auto()
-    """Their owners would otherwise generate new passwords, and Ingresses would get new keys."""
+    """Secrets precede the owners and Ingresses that would get new passwords and keys."""
     CONFIGURATION = auto()
+    """Whatever has no other stage: ConfigMaps, Ingresses, ServiceAccounts, Services, roles."""
     GRANTS = auto()
     """Bindings need their roles, and tokens their ServiceAccounts."""
     POD_RESTRICTIONS = auto()
+    """Quotas, LimitRanges, network policies, and Istio's and Kyverno's policies precede pods."""
     CUSTOM_RESOURCES = auto()
     WORKLOADS = auto()
     WEBHOOKS = auto()
@@ -47,6 +53,7 @@ class Stage(Enum):
 
 
 def find_stage(step: UndoStep) -> Stage:
+    """Returns the stage of the first rule that applies to the step."""
     place = step.place
     kind = place.qualified_resource
     is_deletion = step.action is UndoAction.DELETE
@@ -70,9 +77,10 @@ def find_stage(step: UndoStep) -> Stage:
 
 
 def split_into_batches(steps: Iterable[UndoStep]) -> Iterator[tuple[Stage, list[UndoStep]]]:
-    """Yields the steps that may be applied concurrently, in order.
+    """Yields batches in the order of writing. The steps of one batch may run concurrently.
 
-    Within a stage, parts come before their owners, the deepest first.
+    Within a stage, parts come before their owners, the deepest first. A *part* is an owned custom
+    resource that had a finalizer not known to be harmless, like a Crossplane composite's database.
     """
 
     def rank(step: UndoStep) -> tuple[int, int]:
@@ -92,7 +100,7 @@ def find_missing_prerequisite(step: UndoStep, failed: Sequence[UndoStep]) -> Ste
     4. A part of its object, such as a composite's database, is absent and could not be restored.
 
     Rules 2 to 4 apply only if the step creates a workload, or a custom resource, whose operator
-    may start pods.
+    may start pods. An object that is not selected, or is named in `--except`, holds nothing back.
     """
     # 1.
     for other in failed:

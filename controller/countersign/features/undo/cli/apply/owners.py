@@ -1,7 +1,7 @@
-"""Finds today's owners of a restored object.
+"""Points the ownerReferences of a restored object to the owners that exist in the cluster.
 
-With a reference to an owner that is missing or terminating, the garbage collector would delete the
-object again.
+A copy names its owner by UID, but a restored owner has a new one. With a reference to an owner that
+is missing or terminating, the garbage collector would delete the object again.
 """
 
 from collections.abc import Sequence
@@ -37,7 +37,7 @@ class Owners:
         self._read: dict[tuple[str, str, str], JsonObject] = {}
 
     def note(self, place: ObjectLocation, document: JsonObject) -> None:
-        """Remembers that `document` has this name now. An empty one means that nothing has."""
+        """Remembers that `document` is the live object at `place`. It is empty if there is none."""
         self._current[place] = document
 
     def list_places(self, step: UndoStep) -> list[ObjectLocation]:
@@ -45,7 +45,7 @@ class Owners:
         return [self._places[uid] for uid in get_owner_uids(step.wanted) if uid in self._places]
 
     def build_references(self, step: UndoStep) -> list[JsonObject]:
-        """Returns the old ownerReferences whose owners exist, each with today's UID."""
+        """Returns the old ownerReferences whose owners exist, each with its live UID."""
         references: list[JsonObject] = []
         for old in get_list(step.wanted, "metadata", "ownerReferences"):
             owner = self._find_owner(step, old)
@@ -76,6 +76,7 @@ class Owners:
         return namesake if is_heir or get_uid(namesake) == uid else {}
 
     def _read_namesake(self, namespace: str, reference: JsonObject) -> JsonObject:
+        """Returns the live object that the reference names, or {} if it is absent or forbidden."""
         key = (namespace, *identify_owner(reference))
         if key not in self._read:
             try:
@@ -84,6 +85,9 @@ class Owners:
                 if not error.is_forbidden:
                     raise
                 self._read[key] = {}
-                warning = f"Warning: the owner {key[1]} {key[2]} cannot be read, so its objects are restored without it: {error}"
+                warning = (
+                    f"Warning: the owner {key[1]} {key[2]} cannot be read, "
+                    f"so its objects are restored without it: {error}"
+                )
                 self._context.terminal.print_line(style_yellow(warning))
         return self._read[key]

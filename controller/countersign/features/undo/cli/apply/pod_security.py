@@ -1,4 +1,8 @@
-"""Finds out whether Pod Security would deny the pods of a workload that it accepts."""
+"""Finds out whether Pod Security would deny the pods of a workload's old version.
+
+Pod Security denies only pods, and at most warns about their workload. So `undo` could write an old
+Deployment without an error, and exchange its running pods for ones that can never be created.
+"""
 
 from countersign.cli.cluster.kubectl import KubectlClient, KubectlError
 from countersign.features.undo.cli.apply.documents import build_creation
@@ -12,10 +16,10 @@ from countersign.kube.document import Json, copy_json, get_list, get_mapping, ge
 
 
 def explain_denied_pods(cluster: KubectlClient, step: UndoStep) -> StepNote | None:
-    """Returns None unless the step would exchange a live workload's pods for denied ones.
+    """Returns an obstacle if the step would exchange a live workload's pods for denied ones.
 
-    A dry run of one pod decides. If that is not possible, a replacement stops at the workload's
-    warning, although a namespace may warn about more than it denies.
+    A dry run of one pod decides. If that fails for another reason, a revert goes on. A replacement
+    then stops if the workload gets a warning, although a namespace may warn of more than it denies.
     """
     is_workload = step.place.qualified_resource in WORKLOADS
     if not (is_workload and get_mapping(step.live, "spec").get("replicas", 1)):
@@ -30,13 +34,15 @@ def explain_denied_pods(cluster: KubectlClient, step: UndoStep) -> StepNote | No
     except KubectlError as error:
         if "violates PodSecurity" in error.status.message:
             return StepCause.PODS_DENIED.of(error.status.message.partition("forbidden: ")[2])
-        has_passed = error.is_conflict or is_quota_denial(error.status)  # These are checked later.
+        # The API server checks the name and the quotas only after Pod Security.
+        has_passed = error.is_conflict or is_quota_denial(error.status)
         if not (is_revert or has_passed):
             return _find_warning(cluster, step)
     return None
 
 
 def _build_pod(step: UndoStep) -> Json:
+    """Returns a pod from the wanted template, with a volume for each volumeClaimTemplate."""
     template: Json = copy_json(dict(get_mapping(step.wanted, "spec", "template")))
     claims = list(map(get_name, get_list(step.wanted, "spec", "volumeClaimTemplates")))
     spec = template.get("spec", {})
@@ -54,7 +60,10 @@ def _build_pod(step: UndoStep) -> Json:
 
 
 def _find_warning(cluster: KubectlClient, step: UndoStep) -> StepNote | None:
-    """Only a kubectl process shows warnings. Its dry run always fails, since the name is taken."""
+    """Returns an obstacle if Pod Security warns about a dry run of the workload's creation.
+
+    Only a kubectl process shows warnings. Its dry run always fails, since the name is taken.
+    """
     try:
         cluster.try_creation(build_creation(step, ()))
     except KubectlError as error:

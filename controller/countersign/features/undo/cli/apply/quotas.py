@@ -1,4 +1,8 @@
-"""Reads the denial of a ResourceQuota, which has its figures only in its message."""
+"""Reads the denial of a ResourceQuota, which has its figures only in its message.
+
+replacement.py tries a creation while the object to replace still exists, so a quota counts both.
+The figures show whether there will be room once that object is deleted.
+"""
 
 import re
 from http import HTTPStatus
@@ -39,7 +43,7 @@ def _parse_amounts(text: str) -> dict[str, float]:
 
 
 def _measure(live: JsonObject, resource: str) -> float:
-    """How much of the quota's resource the object uses."""
+    """Returns how much the object uses of a quota's resource, such as `requests.storage`."""
     scope, _, name = resource.rpartition("/")
     own_class = get_string(live, "spec", "storageClassName") + _CLASS_SUFFIX
     if scope.endswith(_CLASS_SUFFIX) and scope != own_class:

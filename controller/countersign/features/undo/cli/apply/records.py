@@ -1,6 +1,7 @@
-"""Asks the operator to act on a deletion record, by annotating it.
+"""Asks Countersign's operator to act on a deletion record, by annotating the record's ConfigMap.
 
-The functions raise CountersignError.
+The operator frees the retained volumes, and revokes the approval of the deletion, with which the
+requester could otherwise delete again. The functions raise CountersignError.
 """
 
 from collections.abc import Iterator, Mapping, Sequence
@@ -40,6 +41,7 @@ def annotate_record(
 
 
 def check_permission(context: Context, records: Sequence[DeletionRecord]) -> None:
+    """Raises KubectlError unless a dry run shows that the user may annotate each record."""
     revoked = {ANNOTATION_REVOKED: render_time(context.now)}
     for record in records:
         annotate_record(context.cluster, record, revoked, dry_run=True)
@@ -62,6 +64,7 @@ def was_requested(record: DeletionRecord, namespaces: Mapping[str, str]) -> bool
 
 
 def _list_destinations(record: DeletionRecord, namespaces: Mapping[str, str]) -> list[str]:
+    """Returns the live UIDs of the record's namespaces, or else the UID of its target."""
     uids = [namespaces[name] for name in record.namespaces if name in namespaces]
     return uids or [record.target_uid]
 
@@ -75,12 +78,16 @@ def find_usable_approvals(context: Context) -> Iterator[DeletionRecord]:
 
 
 def revoke_approvals(context: Context, records: Sequence[DeletionRecord]) -> None:
+    """Has the operator revoke the approvals. Waits until it has, or warns if that cannot work."""
     for record in records:
         if not record.is_revoked:
             annotate_record(context.cluster, record, {ANNOTATION_REVOKED: render_time(context.now)})
     if records and not context.reader.store.is_installed:
         context.terminal.print_line(
-            "Warning: this cluster's operator is too old to revoke the approval of the deletion. Until it expires, the requester may be able to use it again. Ask a cluster administrator to upgrade Countersign."
+            "Warning: this cluster's operator is too old "
+            "to revoke the approval of the deletion. "
+            "Until it expires, the requester may be able to use it again. "
+            "Ask a cluster administrator to upgrade Countersign."
         )
         return
     paths = [f"{API_ROOT}/changerequests/{record.name}" for record in records]
@@ -89,17 +96,22 @@ def revoke_approvals(context: Context, records: Sequence[DeletionRecord]) -> Non
             context.terminal,
             lambda: all(_is_revoked(context.cluster, path) for path in paths),
             "the operator has revoked the approvals of the deletion",
-            "Check that Countersign's operator is running and is not older than this plugin. Then run the same command again.",
+            "Check that Countersign's operator is running and is not older than this plugin. "
+            "Then run the same command again.",
         )
     except KubectlError as error:
         if not error.is_forbidden:
             raise
         context.terminal.print_line(
-            "Warning: you may not read ChangeRequests, so undo cannot wait until the operator has revoked the approval of the deletion. Until then, the requester can use it again. Ask a cluster administrator to check that its change request has the condition Undone."
+            "Warning: you may not read ChangeRequests, "
+            "so undo cannot wait until the operator has revoked the approval of the deletion. "
+            "Until then, the requester can use it again. "
+            "Ask a cluster administrator to check that its change request has the condition Undone."
         )
 
 
 def _is_revoked(cluster: KubectlClient, path: str) -> bool:
+    """Whether the ChangeRequest at `path` is gone, or has the condition Undone."""
     change_request = get_object_or_empty(cluster, path)
     if not change_request:
         return True

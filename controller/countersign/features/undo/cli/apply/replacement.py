@@ -1,7 +1,8 @@
 """The one place where `undo` deletes live objects in order to create their old versions.
 
-Nothing is deleted until the API server has accepted each creation in a dry run, and everything
-that the deletions take along is saved.
+`--replace` needs that where an update cannot work, as for a PVC or an immutable Secret. Nothing is
+deleted until the API server has accepted each creation in a dry run, and the objects and their
+dependents are saved in the history. With `--accept-loss`, saving them may fail.
 """
 
 from collections.abc import Sequence
@@ -26,7 +27,7 @@ from countersign.kube.document import get_uid
 
 
 class UnsafeReplacementError(Exception):
-    """Nothing was deleted. `reasons` say why none of the objects is replaced."""
+    """A check has stopped a replacement before anything was deleted. `reasons` say why."""
 
     def __init__(self, culprit: UndoStep, reason: StepNote) -> None:
         super().__init__()
@@ -34,7 +35,7 @@ class UnsafeReplacementError(Exception):
 
 
 class Replacements:
-    """`missing` has a step that creates each deleted object, until its name exists again."""
+    """Deletes the objects that one run replaces. Call `prepare`, and then `delete`."""
 
     def __init__(self, context: Context, journal: UndoJournal, owners: Owners) -> None:
         self._cluster = context.cluster
@@ -44,9 +45,10 @@ class Replacements:
         self._journal = journal
         self._owners = owners
         self.missing: dict[ObjectLocation, UndoStep] = {}
+        """The step that creates each deleted object, until an object has its name again."""
 
     def prepare(self, steps: Sequence[UndoStep]) -> list[UndoStep]:
-        """Checks and saves, and returns the steps that delete the live objects.
+        """Checks the replacement, saves the live objects, and returns steps that delete them.
 
         The caller retains the volumes of the PVCs among them. Raises UnsafeReplacementError and
         KubectlError.
@@ -85,7 +87,7 @@ class Replacements:
             for step in ordered:
                 self._delete(step)
 
-        run_concurrently(delete_all)  # Ctrl-C does not interrupt that thread.
+        run_concurrently(delete_all)  # Ctrl-C does not interrupt a worker thread.
 
     def _try_creation(self, step: UndoStep) -> None:
         """Raises UnsafeReplacementError unless a dry run shows that the old version is accepted.
@@ -102,6 +104,7 @@ class Replacements:
                 raise UnsafeReplacementError(step, StepCause.NOT_ACCEPTED.of(str(error))) from None
 
     def _list_dependents(self, doomed: Sequence[UndoStep]) -> list[UndoStep]:
+        """Returns a step for each object that the garbage collector would delete with these."""
         try:
             owned = read_dependents(self._cluster, [step.live for step in doomed])
         except KubectlError as error:
@@ -129,7 +132,7 @@ class Replacements:
         return False
 
     def _delete(self, step: UndoStep) -> None:
-        """After a conflict, as with a status update, it saves the newer version and tries again."""
+        """Deletes one object. If it has changed, as in its status, saves it again and retries."""
         for attempts_left in reversed(range(MAX_ATTEMPTS)):
             try:
                 delete_object(self._cluster, step)

@@ -1,4 +1,4 @@
-"""The requests that write a step's object. The functions raise KubectlError."""
+"""Sends the requests that create, update or delete an object. The functions raise KubectlError."""
 
 from collections.abc import Callable
 from typing import Final
@@ -22,7 +22,10 @@ def write_object(
     *,
     dry_run: bool = False,
 ) -> JsonObject:
-    """The verb is create or replace. A Service gives up the values that others have taken."""
+    """Sends the document with the `verb` "create" or "replace", and returns the resulting object.
+
+    If a Service's old address or port is taken, the request is repeated without it (services.py).
+    """
     path = place.collection_path if verb == "create" else place.api_path
     path += _QUERY
     if dry_run:
@@ -46,7 +49,10 @@ def edit_object(
     edit: Callable[[Json], object],
     subresource: str = "",
 ) -> JsonObject:
-    """Controllers write concurrently, so after a conflict this edits their version."""
+    """Lets `edit` modify a duplicate of `live`, writes any change, and returns the result.
+
+    Controllers write concurrently, so after a conflict it reads their version and edits that.
+    """
     attempts = MAX_ATTEMPTS
     while True:
         document: Json = copy_json(dict(live))
@@ -66,7 +72,7 @@ def edit_object(
 def delete_object(cluster: KubectlClient, step: UndoStep, *, dry_run: bool = False) -> None:
     """Deletes the version that was saved. If it has changed since, the error is a conflict."""
     saved = {key: get_string(step.live, "metadata", key) for key in ("uid", "resourceVersion")}
-    # A PVC's owner may just have been deleted, and its data is in its volume.
+    # A PVC may have changed because its owner was just deleted. Its data is safe in its volume.
     if step.is_claim or dry_run:
         del saved["resourceVersion"]
     options: Json = {

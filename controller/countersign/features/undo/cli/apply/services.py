@@ -1,4 +1,8 @@
-"""Decides which addresses and ports a restored Service asks for."""
+"""Decides which addresses and ports a restored Service asks for.
+
+Clients may have its old cluster IP and node ports hard-coded, so it asks for those. If another
+Service has taken one, it gives up only that one, and the API server allocates a new value.
+"""
 
 import re
 from collections.abc import Iterator
@@ -37,7 +41,7 @@ def keep_immutable_values(wanted: JsonObject, live: JsonObject) -> Json:
 
 
 def give_up_taken_value(service: JsonObject, status: Status) -> Json | None:
-    """The Service without the one address or port that the API server could not allocate.
+    """Returns the Service without the one address or port that the API server could not allocate.
 
     Returns None if the request has failed for another reason.
     """
@@ -63,7 +67,7 @@ def give_up_taken_value(service: JsonObject, status: Status) -> Json | None:
 
 
 def describe_other_values(wanted: JsonObject, written: JsonObject) -> Iterator[str]:
-    """Yields each address or port that is not the old one, such as `node port 31000 instead of 30001`."""
+    """Yields a phrase for each changed value, such as `node port 31000 instead of 30001`."""
     old = get_mapping(wanted, "spec")
     new = get_mapping(written, "spec")
     values = [

@@ -47,12 +47,13 @@ from countersign.kube.document import get_string
 
 class TriedPlan(NamedTuple):
     plan: Plan
-    """Each step that would fail has the reason as an obstacle."""
+    """The plan, in which each step that would fail has the reason as an obstacle."""
     untried: Sequence[ObjectLocation]
+    """The objects whose writes only a real run can judge."""
 
 
 def try_plan(context: Context, plan: Plan) -> TriedPlan:
-    """Raises KubectlError."""
+    """Returns what dry runs show about the plan's steps. Raises KubectlError."""
     trial = _Trial(context, plan)
     trial.run()
     steps = [trial.refused.get(step.place, step) for step in plan.steps]
@@ -70,6 +71,7 @@ class _Trial:
         self.untried: set[ObjectLocation] = set()
 
     def run(self) -> None:
+        """Tries each write, and collects the steps that would fail or cannot be tried."""
         namespaces = read_live_objects(self._cluster, self._plan.namespaces)
         absent = {place.name for place, found in namespaces.items() if is_deleted(found)}
         replaced = list_replaced_with_claims(self._plan.steps)
@@ -102,6 +104,7 @@ class _Trial:
         return find_missing_prerequisite(step, list(self.refused.values()))
 
     def _try_saving(self, steps: Sequence[UndoStep]) -> None:
+        """Fails each step that must save its live object in the history, and could not."""
         if self._context.options.accept_loss:
             return
         precious = list(filter(is_lost_unless_saved, steps))
@@ -111,6 +114,7 @@ class _Trial:
                 self._refuse(step, StepCause.NOT_SAVED.of(self._journal.fault))
 
     def _try_replacement(self, group: Sequence[UndoStep]) -> None:
+        """Tries to delete and recreate the objects. If one fails, the whole group does."""
         if not group:
             return
         try:
@@ -164,7 +168,7 @@ class _Trial:
                 self._refuse(step, StepCause.IMMUTABLE_FIELDS.of())
 
     def _may_succeed_in_real_run(self, step: UndoStep, error: KubectlError) -> bool:
-        """Whether the plan's other writes may remove the cause of this error of a dry run."""
+        """Whether the plan's other writes may prevent the error that the dry run has met."""
         if error.is_conflict:  # The name is not free yet, or the real run plans the step again.
             return True
         others = [other for other in self._list_writes() if other.place != step.place]
@@ -182,7 +186,7 @@ class _Trial:
         # An admission policy may take its parameters from an object that another step writes.
         if others and "no params found" in error.status.message:
             return True
-        # It may also select by the namespace's labels.
+        # A policy may also select by the namespace's labels.
         return any(_may_relabel_namespace(other, step) for other in others)
 
 

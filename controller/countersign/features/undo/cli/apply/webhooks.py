@@ -1,4 +1,4 @@
-"""Restores webhooks when they can do no harm, and waits for them (plan/callbacks.py).
+"""Restores webhooks when they can do no harm, and waits for them.
 
 A webhook without a backend blocks what it matches, often its own pods. But some operators start
 only once their webhook configuration exists. So the order is:
@@ -6,6 +6,8 @@ only once their webhook configuration exists. So the order is:
 1. the webhook's own namespace, until its pods exist;
 2. its configuration;
 3. the other steps. They wait until the webhook answers, if it intercepts any of them.
+
+A *callback* says which Service the API server calls, and for which kinds (plan/callbacks.py).
 """
 
 from collections.abc import Container, Iterable, Sequence
@@ -45,7 +47,7 @@ _CALL_FAILURES: Final = ("failed calling webhook", "conversion webhook for", "un
 
 
 def list_restored_callbacks(steps: Iterable[UndoStep]) -> list[Callback]:
-    """Those of deleted objects that the steps restore, or that an earlier run has restored."""
+    """Returns the callbacks of the deleted objects that this run or an earlier one restores."""
     callbacks = []
     for step in steps:
         if step.deletions:
@@ -54,10 +56,10 @@ def list_restored_callbacks(steps: Iterable[UndoStep]) -> list[Callback]:
 
 
 def select_late_steps(steps: Sequence[UndoStep], callbacks: Sequence[Callback]) -> list[UndoStep]:
-    """Returns the steps that come after the webhooks answer.
+    """Returns the steps that must wait until the webhooks answer.
 
-    If a webhook must see one object that it cannot need itself, all such objects wait. So they keep
-    their order among each other.
+    What a webhook may need in order to run never waits. If a webhook intercepts any other step,
+    all the other steps wait, so that they keep their order among each other.
     """
     homes = {callback.service.namespace for callback in callbacks}
     others = [step for step in steps if not _may_be_part_of_webhook(step, homes)]
@@ -75,6 +77,7 @@ def _may_be_part_of_webhook(step: UndoStep, homes: set[str]) -> bool:
 
 
 def _is_seen_by(callback: Callback, step: UndoStep) -> bool:
+    """Whether the webhook may intercept the step's object, or the pods of its workload."""
     if find_stage(step) is Stage.WORKLOADS and callback.intercepts("", "pods"):
         return True
     return callback.intercepts(step.place.group, step.place.resource)
@@ -86,7 +89,7 @@ def find_missing_backend(
     plan: Sequence[UndoStep],
     failed: Container[ObjectLocation],
 ) -> StepNote | None:
-    """Says why the webhook would have no Service or no pods, once the other steps are done."""
+    """Returns an obstacle if the webhook would lack its Service or pods after the other steps."""
     coming = {step.place: step.wanted for step in plan if step.writes and step.place not in failed}
     for place, service in _read_services(cluster, [webhook]).items():
         if is_deleted(service) and not coming.get(place):
@@ -132,7 +135,7 @@ def wait_for_backends(
 def _list_selected_workloads(
     steps: Sequence[UndoStep], place: ObjectLocation, service: JsonObject
 ) -> set[ObjectLocation]:
-    """The workloads of the plan whose pods the Service selects, or may select."""
+    """Returns the workloads of the plan whose pods the Service selects, or may select."""
     selector = get_string_map(service, "spec", "selector")
     selected = set()
     for step in steps:
@@ -182,7 +185,7 @@ def _is_answered(cluster: KubectlClient, step: UndoStep) -> bool:
     if step.action is not UndoAction.RESTORE:
         return True
     try:
-        with suppress(*MALFORMED_DATA_ERRORS):  # Writing it reports that.
+        with suppress(*MALFORMED_DATA_ERRORS):  # The real write reports a malformed copy.
             write_object(cluster, "create", step.place, build_creation(step, ()), dry_run=True)
     except KubectlError as error:
         return not is_call_failure(error)

@@ -1,6 +1,6 @@
 """Writes single steps. What a step overwrites or deletes is first saved in the history.
 
-If that fails, the step either fails too, or goes on with a warning (`is_lost_unless_saved`).
+If saving fails, the step either fails too, or goes on with a warning (`is_lost_unless_saved`).
 
 Objects are written under our own field manager, which `hand_over_objects` removes at the very end.
 If an object still has it, the next run knows that this one did not finish (`UndoAction.FINISH`).
@@ -77,7 +77,7 @@ _RECREATABLE_KINDS: Final = (
 
 
 class Writer:
-    """`failed` collects the steps that could not be applied, each with its obstacles."""
+    """Writes the steps of one run, and collects in `failed` those that it could not apply."""
 
     def __init__(self, context: Context, journal: UndoJournal, steps: Sequence[UndoStep]) -> None:
         self._cluster = context.cluster
@@ -153,13 +153,14 @@ class Writer:
         return self.drop_failed(steps)
 
     def list_begun_replacements(self) -> list[UndoStep]:
-        """The steps that create what was deleted for a replacement, and is still missing."""
+        """Returns the steps that create what was deleted for a replacement and is still missing."""
         return self.drop_failed(self.replacements.missing.values())
 
     def find_unsettled_secrets(self) -> set[ObjectLocation]:
-        """Returns the Secrets that were replaced, and the restored ones that had an owner.
+        """Returns the written Secrets that a controller may still change.
 
-        A restored token is not among them, since it always gets a new value.
+        Those are the replaced ones, and the restored ones that had an owner. A restored token is
+        not among them, since it always gets a new value.
         """
         secrets = set()
         for place, (step, _) in self._written.items():
@@ -212,12 +213,17 @@ class Writer:
         for step in (each for each in steps if each.place in unsaved):
             if is_lost_unless_saved(step) and not self._options.accept_loss:
                 self.fail(step, StepCause.NOT_SAVED.of(self._journal.fault))
-            elif self._journal.may_write:  # Otherwise the plan has said it.
-                warning = f"Warning: continuing without saving the current version of {step.place.display_name}, so this step cannot be reversed: {self._journal.fault}."
+            elif self._journal.may_write:  # Otherwise the user was warned with the plan.
+                warning = (
+                    "Warning: continuing without saving "
+                    f"the current version of {step.place.display_name}, "
+                    f"so this step cannot be reversed: {self._journal.fault}."
+                )
                 self._terminal.print_line(style_yellow(warning))
         return self.drop_failed(steps)
 
     def _apply_step(self, step: UndoStep, attempts: int = MAX_ATTEMPTS) -> None:
+        """Deletes or writes one object. A conflict is retried, and other errors fail the step."""
         try:
             if step.action is UndoAction.DELETE:
                 delete_object(self._cluster, step)
@@ -236,7 +242,7 @@ class Writer:
                 self.fail(step, explain_error(error))
 
     def _note(self, place: ObjectLocation, live: JsonObject) -> None:
-        """Remembers that `live` has this name now. An empty `live` means that nothing has."""
+        """Remembers that `live` is the object at `place`. It is empty if there is none."""
         self._owners.note(place, live)
         if live and not is_terminating(live):
             self.replacements.missing.pop(place, None)
@@ -247,7 +253,7 @@ class Writer:
         Somebody else has written the object first, or a retried request was stored after all. The
         new step is applied only if it has the same action, or is a REPLACE or a FINISH. Otherwise
         nothing is written, and reading the object back judges the result (verify/steps.py).
-        It fails if it raises a question that the user has not answered.
+        The step fails if it raises a question that the user has not answered.
         """
         try:
             live = get_object_or_empty(self._cluster, step.place.api_path)
@@ -322,6 +328,7 @@ class Writer:
         return self._send("create", step, document)
 
     def _send(self, verb: str, step: UndoStep, document: JsonObject) -> JsonObject:
+        """Writes and returns the object. Tells the user if a Service has got other addresses."""
         written = write_object(self._cluster, verb, step.place, document)
         if step.place.qualified_resource != "services":
             return written
@@ -330,7 +337,9 @@ class Writer:
             if verb == "replace":
                 why = "the live Service cannot get the original back"
             self._terminal.print_line(
-                f"Service {step.place.namespaced_name} was restored with {' and '.join(changes)}, because {why}. Update any client that has the original hard-coded."
+                f"Service {step.place.namespaced_name} was restored with {' and '.join(changes)}, "
+                f"because {why}. "
+                "Update any client that has the original hard-coded."
             )
         return written
 
@@ -380,7 +389,10 @@ class Writer:
             elif is_unfinished:
                 self.fail(step, StepCause.UNFINISHED.of(str(error)))
             elif not is_gone:  # verify/steps.py reports an object that is gone again.
-                warning = f"Restored {step.place.display_name}, but not its field managers. If server-side apply reports a conflict, run the same command again."
+                warning = (
+                    f"Restored {step.place.display_name}, but not its field managers. "
+                    "If server-side apply reports a conflict, run the same command again."
+                )
                 self._terminal.print_line(style_yellow(warning), f" {error}")
 
     def _was_deleted(self, place: ObjectLocation, written: JsonObject) -> bool:
@@ -396,6 +408,7 @@ def overwrites(step: UndoStep) -> bool:
 
 
 def list_overwrites(steps: Sequence[UndoStep]) -> list[PlannedWrite]:
+    """Returns the deletions and updates among the steps, as the journal records them."""
     writes: list[PlannedWrite] = []
     for step in steps:
         if step.action is UndoAction.DELETE:
@@ -406,7 +419,7 @@ def list_overwrites(steps: Sequence[UndoStep]) -> list[PlannedWrite]:
 
 
 def is_lost_unless_saved(step: UndoStep) -> bool:
-    """Whether the step must fail if the live object cannot be saved, short of `--accept-loss`.
+    """Whether the step must fail if the live object cannot be saved, without `--accept-loss`.
 
     That holds for deletions and for Secrets. Other steps go on with a warning.
     """

@@ -9,7 +9,7 @@ from countersign.features.undo.history.entry import UPDATE, HistoryEntry
 from countersign.presentation.request_view import RequestView
 
 _EXECUTED_WITHIN: Final = timedelta(days=1)
-"""Any update this soon after the approval may be the approved change.
+"""The time after an approval in which any update may be the approved change.
 
 A change request's status does not say when its change was made.
 """
@@ -20,7 +20,7 @@ def describe_who_approved_changes(
     deletion_records: Sequence[DeletionRecord],
     change_requests: Sequence[RequestView],
 ) -> str:
-    """`history_entries` are the changes of one object. Returns "" if no approval of them is known."""
+    """Returns a note on who approved these changes of one object, or "" if nobody is known."""
     for record in deletion_records:
         if record.signers and any(map(record.includes, history_entries)):
             return f"{', '.join(record.signers)} approved its deletion"
@@ -31,7 +31,10 @@ def describe_who_approved_changes(
 
 
 def _may_have_approved_entry(request: RequestView, entry: HistoryEntry) -> bool:
-    """An entry does not name its approval, so another update in the same period also matches."""
+    """Whether the entry is the requester's update of the target, soon after the approval.
+
+    An entry does not name its approval, so another update in the same period also matches.
+    """
     target = request.target
     place = entry.place
     approved_at = max((each.at for each in request.approvals if each.at), default=None)

@@ -1,4 +1,7 @@
-"""Prints the list of deletions that can be undone, and describes single ones."""
+"""Prints the table of `undo` without arguments: one row for each accident, with its command.
+
+The folder `listing` builds the rows. plan.py shares the phrases for a deletion's age and volumes.
+"""
 
 import shlex
 from collections.abc import Iterable, Mapping, Sequence
@@ -24,27 +27,27 @@ class Unknown(NamedTuple):
     """What could not be read for a row, whose deletion may therefore need no undo."""
 
     subject: str
-    """It is empty for the object that stands for the row."""
+    """The name of what is unreadable, or "" if that is the row's own subject."""
     is_denied: bool
 
 
 class DeletionRow(NamedTuple):
-    """One accident."""
+    """One accident, as the table shows it."""
 
     at: datetime
     is_time_exact: bool
-    """If not, only the approval's time is known, which may be much earlier."""
+    """Whether `at` is the deletion's time. Otherwise it is the approval's, perhaps much earlier."""
     users: Sequence[str]
     subject: str
-    """The object that stands for it."""
+    """The name of the accident's main object, such as its namespace."""
     other_objects: int
     volumes: Sequence[RecordedVolume]
     until: datetime
     arguments: str
-    """With these, `undo` selects it."""
+    """The arguments with which `undo` selects the accident, quoted for a shell."""
     deletions: Sequence[HistoryEntry]
     place: ObjectLocation
-    """That of the subject."""
+    """The location of the main object."""
     approvers: Sequence[str] = ()
     is_terminating: bool = False
     is_partly_restored: bool = False
@@ -56,7 +59,9 @@ def print_deletion_list(
 ) -> None:
     if not rows:
         terminal.print_line(
-            f"There is no deletion to restore. To list the changes that agents made without approval, run: {format_command('changes')}"
+            "There is no deletion to restore. "
+            "To list the changes that agents made without approval, "
+            f"run: {format_command('changes')}"
         )
         return
     cells = [
@@ -72,7 +77,8 @@ def print_deletion_list(
     terminal.print_table(("DELETED", "BY", "WHAT", "TIME LEFT", "COMMAND"), cells)
     if has_more:
         terminal.print_line(
-            f"This list is incomplete. To list all deletions, run: {format_command('undo', '--list-all')}"
+            "This list is incomplete. "
+            f"To list all deletions, run: {format_command('undo', '--list-all')}"
         )
 
 
@@ -84,6 +90,7 @@ def _describe_users(row: DeletionRow) -> str:
 
 
 def _describe_loss(row: DeletionRow) -> str:
+    """Returns the column WHAT: the subject, what was deleted with it, and its state."""
     parts = []
     if row.other_objects:
         parts.append(format_count(row.other_objects, "other object"))
@@ -111,11 +118,14 @@ def describe_approvers(record: DeletionRecord) -> str:
 def find_deletion_time(
     record: DeletionRecord, entries: Iterable[HistoryEntry], volumes: Mapping[str, JsonObject]
 ) -> datetime | None:
-    """Without the target's history entry, the release of its volumes is the best evidence."""
+    """Returns when the record's target was deleted, or None if nothing shows that.
+
+    Without the target's history entry, the release of its volumes is the best evidence.
+    """
     own = (entry for entry in entries if entry.uid == record.target_uid)
     recorded = [entry.at for entry in own if record.includes(entry)]
     released = filter(None, (get_release_time(volumes.get(name)) for name in record.volume_names))
-    # Earlier attempts were denied.
+    # The latest entry counts, since earlier attempts were denied.
     return max(recorded, default=None) or max(released, default=None)
 
 

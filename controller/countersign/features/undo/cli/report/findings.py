@@ -1,4 +1,7 @@
-"""Prints a verdict: each cause once, one line that sums it up, and what to do next."""
+"""Prints how an undo has gone: its findings, one line that sums it up, and what to do next.
+
+A *finding* is a failure or a warning, and its *remedy* is what the user can do (verify/verdict.py).
+"""
 
 from collections import defaultdict
 from collections.abc import Callable, Iterable, Iterator, Sequence
@@ -24,7 +27,11 @@ _MAX_LISTED: Final = 3
 
 
 def print_findings(terminal: Terminal, findings: Sequence[UndoFinding]) -> None:
-    """A warning is followed by its remedy. Those of failures come last (`print_next_steps`)."""
+    """Prints the steps that are not undone, grouped by reason, and then the other findings.
+
+    Adjacent warnings with the same remedy are followed by it once. `print_next_steps` prints the
+    remedies of failures, and those that end with a command to run again.
+    """
     steps = [finding for finding in findings if finding.cause is FindingCause.NOT_UNDONE]
     others = [finding for finding in findings if finding.cause is not FindingCause.NOT_UNDONE]
     lines: list[str] = []
@@ -39,10 +46,13 @@ def print_findings(terminal: Terminal, findings: Sequence[UndoFinding]) -> None:
 
 
 def print_who_can_do_more(terminal: Terminal, plan: Plan) -> None:
-    """The user reads this before the question, and the command only at the end."""
+    """Says before the user confirms that an administrator could do more. The command comes last."""
     remedies = (note.cause.remedy for step in plan.steps for note in step.obstacles)
     if any(map(needs_administrator, remedies)):
-        line = "A cluster administrator can undo what you may not, also after you have undone the rest."
+        line = (
+            "A cluster administrator can undo what you may not, "
+            "also after you have undone the rest."
+        )
         terminal.print_line(style_yellow(line))
 
 
@@ -60,6 +70,7 @@ def _add_detail(line: str, detail: str) -> str:
 
 
 def print_forecast(terminal: Terminal, verdict: UndoVerdict) -> None:
+    """Prints the line that sums up a dry run."""
     counts = {
         "to restore": verdict.restored,
         "to delete": verdict.deleted,
@@ -71,6 +82,7 @@ def print_forecast(terminal: Terminal, verdict: UndoVerdict) -> None:
 def print_verdict(
     terminal: Terminal, selection: Selection, plan: Plan, verdict: UndoVerdict
 ) -> None:
+    """Prints the line that sums up a real run, and says if the named deletion is restored."""
     is_in_doubt = verdict.failures or verdict.select(FindingCause.NOT_COMPARED)
     is_anything_back = verdict.restored or verdict.unchanged
     if selection.kind is SelectionKind.DELETION and is_anything_back and not is_in_doubt:
@@ -86,14 +98,14 @@ def print_verdict(
     heading = "Nothing was changed:"
     if verdict.restored or verdict.deleted:
         heading = "Result:"
-    elif any(step.writes for step in plan.steps):  # They have failed, or are done only in part.
+    elif any(step.writes for step in plan.steps):  # The writes have failed, at least in part.
         heading = "Result: 0 restored,"
     style = style_yellow if verdict.failures else style_green
     terminal.print_line(style(f"{heading} {_sum_up(counts, verdict)}."))
 
 
 def _sum_up(counts: dict[str, int], verdict: UndoVerdict) -> str:
-    """It adds a sentence about the failures that no count shows."""
+    """Returns the counts as text, with a sentence about the failures that no count shows."""
     totals = ", ".join(f"{count} {what}" for what, count in counts.items() if count)
     totals = totals or "no object to restore"
     causes = {finding.cause for finding in verdict.failures}
@@ -124,7 +136,7 @@ def print_readiness(terminal: Terminal, verdict: UndoVerdict, timeout: timedelta
 def print_next_steps(
     terminal: Terminal, verdict: UndoVerdict, format_rerun: Callable[[Rerun], str]
 ) -> None:
-    """Prints each remedy once. Those that repeat the command come after what must precede it."""
+    """Prints each remedy once: first what the user must do by hand, then the commands to rerun."""
     steps = verdict.next_steps
     has_several = len({finding.remedy for finding in steps}) > 1
     for rerun in (None, *Rerun):

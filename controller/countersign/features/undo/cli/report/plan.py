@@ -1,4 +1,8 @@
-"""Prints what `undo` is about to do."""
+"""Prints what `undo` is about to do, so that the user can check it before they confirm.
+
+Objects are sorted by namespace, kind and name, and not in the order of writing (apply/order.py).
+A table of over `_MAX_ROWS` rows only counts each namespace's plain restores, except in a dry run.
+"""
 
 import sys
 from collections import Counter, defaultdict
@@ -48,7 +52,7 @@ class _Item(NamedTuple):
     name: str
     note: str
     plain_restore: UndoStep | None = None
-    """Its step, if a long plan may just count it."""
+    """The item's step, if a long plan may count it instead of listing it."""
 
 
 class PlanDetails(NamedTuple):
@@ -92,11 +96,15 @@ def print_plan(terminal: Terminal, selection: Selection, plan: Plan, details: Pl
     if suggestion := suggest_diffs(plan.steps):
         terminal.print_line(suggestion)
     if plan.has_work and any(cause.always for cause in selection.causes):
-        warning = "If a GitOps tool has pruned these objects, revert the commit first, or it prunes them again."
+        warning = (
+            "If a GitOps tool has pruned these objects, "
+            "revert the commit first, or it prunes them again."
+        )
         terminal.print_line(style_yellow(warning))
 
 
 def _list_items(selection: Selection, plan: Plan, details: PlanDetails) -> Iterator[_Item]:
+    """Yields an item for each step to show, and then for each pod that the user must delete."""
     outages = details.outages
     for step in sorted(plan.steps, key=lambda step: _rank(step.place, plan)):
         is_stopped = step.place in outages.workloads
@@ -112,23 +120,30 @@ def _list_items(selection: Selection, plan: Plan, details: PlanDetails) -> Itera
         plain = step if _is_plain_restore(step, plan) and not is_stopped else None
         yield _Item(action, plan.names.describe(step.place), "; ".join(filter(None, notes)), plain)
     for pod, claim in sorted(outages.pods.items()):
-        note = f"it uses {plan.names.describe(claim)}, so undo prints the command, and waits two minutes for you"
+        note = (
+            f"it uses {plan.names.describe(claim)}, "
+            "so undo prints the command, and waits two minutes for you"
+        )
         yield _Item(_DELETE_YOURSELF, f"Pod {pod.namespaced_name}", note)
 
 
 def _rank(place: ObjectLocation, plan: Plan) -> tuple[str, str, str]:
-    """A namespace comes just before its objects."""
+    """Returns a sort key that puts a namespace just before its objects."""
     return place.effective_namespace, place.namespace, plan.names.describe(place)
 
 
 def _is_plain_restore(step: UndoStep, plan: Plan) -> bool:
-    """A privileged object may be one, since plan/consent.py lists them all before it asks."""
+    """Whether the step restores a namespace or an object in one, and needs no attention.
+
+    A privileged object may count as plain, since plan/consent.py lists them all before it asks.
+    """
     is_restore = step.action in (UndoAction.RESTORE, UndoAction.FINISH)
     needs_attention = step.question or step.obstacles or step.place in plan.blockers.doubts
     return is_restore and bool(step.place.effective_namespace) and not needs_attention
 
 
 def _count_by_namespace(items: Sequence[_Item]) -> Iterator[_Item]:
+    """Yields one item for each namespace, such as `40 objects in shop`."""
     counts: Counter[str] = Counter()
     direct = defaultdict(list)
     for item in items:
@@ -165,6 +180,7 @@ def _group_notes(items: Sequence[_Item], limit: int = sys.maxsize) -> Iterator[s
 
 
 def _summarize(selection: Selection, plan: Plan, details: PlanDetails) -> Iterator[_Row]:
+    """Yields the titled rows that describe the deletion or the disks that the user has named."""
     record = selection.records[0]
     if selection.kind is not SelectionKind.DISKS:
         entries = (change.entry for change in plan.changes)
@@ -214,7 +230,7 @@ def _is_left_alone(step: UndoStep) -> bool:
 
 
 def _find_separate_deleter(step: UndoStep, selection: Selection) -> str:
-    """Returns who has deleted the object by a request of its own, beside the named deletion."""
+    """Returns who deleted the object in another request than the named deletion, or else ""."""
     if selection.kind is not SelectionKind.DELETION or step.is_claim or not step.deletions:
         return ""
     is_target = step.deletions[-1].entry.uid == selection.records[0].target_uid
@@ -222,7 +238,7 @@ def _find_separate_deleter(step: UndoStep, selection: Selection) -> str:
 
 
 def _find_direct_deleter(step: UndoStep) -> str:
-    """Returns "" if the object went with its owner or its namespace."""
+    """Returns who deleted the object, or "" if it went with its owner or its namespace."""
     if not step.deletions:
         return ""
     deletion = step.deletions[-1]
@@ -230,6 +246,7 @@ def _find_direct_deleter(step: UndoStep) -> str:
 
 
 def _explain_step(step: UndoStep, selection: Selection, plan: Plan, details: PlanDetails) -> str:
+    """Returns the text of the step's column NOTE."""
     notes = []
     for note in step.notes:
         if note.cause is StepCause.FIELDS:

@@ -1,4 +1,7 @@
-"""Says which values a step writes. Any but replicas and images may be passwords, so are not shown."""
+"""Says in the plan which values a revert writes.
+
+Only replicas and images are shown, since any other value may be a password.
+"""
 
 import re
 from collections.abc import Sequence
@@ -31,9 +34,10 @@ def describe_values(step: UndoStep) -> dict[str, str]:
 
 
 def suggest_diffs(steps: Sequence[UndoStep]) -> str:
-    """Returns the command that shows the other reverted values, or "". It would mask a Secret's."""
+    """Returns a line with the command that shows the values that the plan omits, or ""."""
     names = []
     for step in steps:
+        # `changes` would mask a Secret's values. Helm's revisions are left out too.
         is_opaque = step.revision or step.place.qualified_resource == "secrets"
         if is_opaque or step.action is not UndoAction.REVERT:
             continue
@@ -42,4 +46,7 @@ def suggest_diffs(steps: Sequence[UndoStep]) -> str:
     if not names:
         return ""
     which = "the" if len(names) <= _MAX_CHANGES else f"{_MAX_CHANGES} of the {len(names)}"
-    return f"To see {which} changes with their values, run: {format_command('changes', *names[:_MAX_CHANGES])}"
+    return (
+        f"To see {which} changes with their values, "
+        f"run: {format_command('changes', *names[:_MAX_CHANGES])}"
+    )
