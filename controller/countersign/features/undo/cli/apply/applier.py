@@ -33,7 +33,7 @@ from countersign.features.undo.cli.apply.webhooks import (
 from countersign.features.undo.cli.apply.writer import Writer
 from countersign.features.undo.cli.context import Context
 from countersign.features.undo.cli.dialog import WaitTimeoutError, wait_until
-from countersign.features.undo.cli.plan.notes import StepCause
+from countersign.features.undo.cli.plan.notes import NoteReason
 from countersign.features.undo.cli.plan.planner import Plan
 from countersign.features.undo.cli.plan.step import UndoAction, UndoStep
 from countersign.features.undo.cli.read.claims import may_use_claim
@@ -118,8 +118,8 @@ def _apply_around_webhooks(
     The first round restores the webhook. The second begins once the webhook answers.
     """
     late = select_late_steps(steps, list_restored_callbacks(plan.steps))
-    places = {step.place for step in late}
-    early = [step for step in steps if step.place not in places]
+    late_places = {step.place for step in late}
+    early = [step for step in steps if step.place not in late_places]
     _apply_stages(context, plan, writer, early, namespaces)
     if late:
         callbacks = list_restored_callbacks(writer.drop_failed(plan.steps))
@@ -173,8 +173,8 @@ def _create_namespaces(
     Returns the UID of each of the plan's namespaces by its name. It leaves out those that are still
     absent, are terminating, or cannot be read.
     """
-    found = read_live_objects(context.cluster, plan.namespaces)
-    missing = [place for place in found if not isinstance(found[place], Present)]
+    live = read_live_objects(context.cluster, plan.namespaces)
+    missing = [place for place in live if not isinstance(live[place], Present)]
     planned = {step.place: step for step in steps}
     creations = []
     for place in missing:
@@ -184,12 +184,12 @@ def _create_namespaces(
             bare = {"apiVersion": "v1", "kind": "Namespace"}
             creations.append(UndoStep(UndoAction.RESTORE, place, (), bare, {}))
     writer.apply(creations)
-    found = {**found, **read_live_objects(context.cluster, missing)}
+    live = {**live, **read_live_objects(context.cluster, missing)}
     for step in writer.drop_failed(creations):
-        if is_deleted(found[step.place]):
-            writer.fail(step, StepCause.DELETED_AGAIN.of())
+        if is_deleted(live[step.place]):
+            writer.fail(step, NoteReason.DELETED_AGAIN.of())
     uids = {}
-    for place, namespace in found.items():
+    for place, namespace in live.items():
         if is_alive(namespace):
             uids[place.name] = get_uid(namespace.document)
     return uids
@@ -211,14 +211,14 @@ def _require_namespaces(
     for step in steps:
         lacks_namespace = step.place.namespace and step.place.namespace not in namespaces
         if lacks_namespace and step.action is UndoAction.RESTORE:
-            writer.fail(step, StepCause.NO_NAMESPACE.of())
+            writer.fail(step, NoteReason.NO_NAMESPACE.of())
 
 
 def _find_approvals_to_revoke(
     context: Context, journal: UndoJournal, steps: Sequence[UndoStep], namespaces: Mapping[str, str]
 ) -> list[DeletionRecord]:
     """Returns the records whose approvals would let the requester delete the objects again."""
-    written = {get_uid(each.live) for each in steps}
+    written = {get_uid(step.live) for step in steps}
     touched = {*namespaces.values(), *written}
     return [
         each
@@ -253,12 +253,12 @@ def _wait_for_definitions(context: Context, steps: Sequence[UndoStep]) -> None:
 
 def _wait_for_quotas(context: Context, steps: Sequence[UndoStep]) -> None:
     """Waits until each restored ResourceQuota has a status, since it limits nothing before that."""
-    quotas = [each.place for each in steps if each.place.qualified_resource == "resourcequotas"]
+    quotas = [step.place for step in steps if step.place.qualified_resource == "resourcequotas"]
 
     def are_in_force() -> bool:
-        found = select_present(read_live_objects(context.cluster, quotas)).values()
-        limiting = (each for each in found if get_mapping(each, "spec", "hard"))
-        return all(get_mapping(each, "status", "hard") for each in limiting)
+        live = select_present(read_live_objects(context.cluster, quotas)).values()
+        limiting = (quota for quota in live if get_mapping(quota, "spec", "hard"))
+        return all(get_mapping(quota, "status", "hard") for quota in limiting)
 
     remedy = "Run the same command again to continue."
     wait_until(context.terminal, are_in_force, "the ResourceQuotas are in force", remedy)

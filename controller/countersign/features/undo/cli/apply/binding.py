@@ -15,7 +15,7 @@ from countersign.features.undo.cli.apply.replacement import UnsafeReplacementErr
 from countersign.features.undo.cli.apply.writer import Writer
 from countersign.features.undo.cli.context import Context
 from countersign.features.undo.cli.dialog import wait_until
-from countersign.features.undo.cli.plan.notes import StepCause
+from countersign.features.undo.cli.plan.notes import NoteReason
 from countersign.features.undo.cli.plan.step import UndoAction, UndoStep
 from countersign.features.undo.cli.plan.volumes import (
     find_retaining_record,
@@ -48,8 +48,8 @@ def delete_newer_claims(
         return []
     try:
         check_other_claims(group, list(writer.failed.values()))
-        doomed = writer.replacements.prepare(group)
-        for claim in doomed:
+        deletions = writer.replacements.prepare(group)
+        for claim in deletions:
             if claim.is_claim and get_volume_name(claim.live):
                 _retain_newer_volume(context, claim)
     except UnsafeReplacementError as error:
@@ -61,7 +61,7 @@ def delete_newer_claims(
     bound = [step for step in group if needs_old_volume(step) and get_volume_name(step.live)]
     if bound:
         _free_old_volumes(context, bound, namespaces)
-    writer.replacements.delete(doomed)
+    writer.replacements.delete(deletions)
     return writer.wait_for_free_names(writer.list_begun_replacements())
 
 
@@ -71,9 +71,9 @@ def check_other_claims(group: Sequence[UndoStep], failed: Sequence[UndoStep]) ->
     Such a workload would not be created again (order.py), so it must not be deleted.
     """
     claims = [step for step in failed if step.is_claim]
-    for user in group:
-        if missing := find_missing_prerequisite(user.take(UndoAction.RESTORE), claims):
-            raise UnsafeReplacementError(user, missing)
+    for step in group:
+        if missing := find_missing_prerequisite(step.take(UndoAction.RESTORE), claims):
+            raise UnsafeReplacementError(step, missing)
 
 
 def _retain_newer_volume(context: Context, claim: UndoStep) -> None:
@@ -102,7 +102,7 @@ def _retain_newer_volume(context: Context, claim: UndoStep) -> None:
     context.cluster.send_raw_request("patch", VOLUMES._replace(name=name).api_path, patch)
     volume = read_volumes(context.cluster, [name]).get(name, {})
     if get_string(volume, "spec", "persistentVolumeReclaimPolicy") != "Retain":
-        raise UnsafeReplacementError(claim, StepCause.NOT_RETAINED.of(name))
+        raise UnsafeReplacementError(claim, NoteReason.NOT_RETAINED.of(name))
     context.terminal.print_line(
         f"{remains}, whose reclaim policy is now Retain. "
         "Delete that volume yourself when you no longer need it."
@@ -119,15 +119,15 @@ def restore_claims(
     """
     cluster = context.cluster
     claims = list(filter(needs_old_volume, steps))
-    writer.apply([each for each in steps if not needs_old_volume(each)])
+    writer.apply([step for step in steps if not needs_old_volume(step)])
     if not claims:
         return
 
     def read_claims() -> LiveObjects:
-        return read_live_objects(cluster, (each.place for each in writer.drop_failed(claims)))
+        return read_live_objects(cluster, (claim.place for claim in writer.drop_failed(claims)))
 
     _free_old_volumes(context, claims, namespaces)
-    writer.apply([each for each in claims if each.action is not UndoAction.BIND])
+    writer.apply([claim for claim in claims if claim.action is not UndoAction.BIND])
     _wait_for_operator(
         context,
         lambda: all(map(_is_bound_or_deleted, read_claims().values())),
@@ -137,10 +137,10 @@ def restore_claims(
     bound = select_present(live)
     for claim in writer.drop_failed(claims):
         if is_deleted(live[claim.place]):
-            writer.fail(claim, StepCause.DELETED_AGAIN.of())
+            writer.fail(claim, NoteReason.DELETED_AGAIN.of())
         elif get_volume_name(bound.get(claim.place)) != get_volume_name(claim.wanted):
             # A controller has created the PVC first.
-            writer.fail(claim, StepCause.BOUND_ELSEWHERE.of())
+            writer.fail(claim, NoteReason.BOUND_ELSEWHERE.of())
 
 
 def _free_old_volumes(

@@ -32,7 +32,7 @@ from countersign.kube.document import (
 
 def is_created_paused(step: UndoStep) -> bool:
     """Whether an annotation pauses the object's controller until the old status is restored."""
-    return any(row.waits_for_status for row in find_add_ons(step.place, step.wanted))
+    return any(add_on.waits_for_status for add_on in find_add_ons(step.place, step.wanted))
 
 
 def _list_temporary_annotations(step: UndoStep) -> list[str]:
@@ -44,16 +44,16 @@ def build_creation(step: UndoStep, owners: Sequence[JsonObject]) -> Json:
 
     A namespace or PVC loses keys such as `janitor/ttl`, so that no cleaner deletes it again.
     """
-    made = build_restore_manifest(step.place, step.wanted)
-    metadata = made["metadata"]
-    for key in list_time_to_live_keys(step.place, made):
+    manifest = build_restore_manifest(step.place, step.wanted)
+    metadata = manifest["metadata"]
+    for key in list_time_to_live_keys(step.place, manifest):
         metadata.get("labels", {}).pop(key, None)
         metadata.get("annotations", {}).pop(key, None)
     if owners:
         metadata["ownerReferences"] = owners
     for key in _list_temporary_annotations(step):
         metadata.setdefault("annotations", {})[key] = "true"
-    return made
+    return manifest
 
 
 def build_update(step: UndoStep) -> JsonObject:
@@ -64,16 +64,16 @@ def build_update(step: UndoStep) -> JsonObject:
     """
     if step.action is UndoAction.REVERT:
         return step.wanted
-    made = build_restore_manifest(step.place, step.wanted)
+    manifest = build_restore_manifest(step.place, step.wanted)
     metadata = dict(step.live["metadata"])
     for member in ("labels", "annotations"):
         live = get_string_map(metadata, member)
         ours = {key: value for key, value in live.items() if is_countersign_metadata_key(key)}
-        metadata[member] = get_string_map(made, "metadata", member) | ours
-    made["metadata"] = metadata
+        metadata[member] = get_string_map(manifest, "metadata", member) | ours
+    manifest["metadata"] = metadata
     if step.place.qualified_resource == "services":
-        made["spec"] = keep_immutable_values(made, step.live)
-    return made
+        manifest["spec"] = keep_immutable_values(manifest, step.live)
+    return manifest
 
 
 def set_old_status(step: UndoStep, live: Json) -> None:
@@ -83,15 +83,15 @@ def set_old_status(step: UndoStep, live: Json) -> None:
     changed. An object that was created paused always gets the old status, since its controller
     waits for it.
     """
-    if any(row.omits_status for row in find_add_ons(step.place, step.wanted)):
+    if any(add_on.omits_status for add_on in find_add_ons(step.place, step.wanted)):
         return
-    newer = get_mapping(live, "status")
-    before = get_mapping(step.live, "status") if step.action is UndoAction.REPLACE else {}
-    if newer not in ({}, before) and not is_created_paused(step):
+    live_status = get_mapping(live, "status")
+    replaced_status = get_mapping(step.live, "status") if step.action is UndoAction.REPLACE else {}
+    if live_status not in ({}, replaced_status) and not is_created_paused(step):
         return
     live["status"] = dict(get_mapping(step.wanted, "status"))
-    if newer.get("conditions"):
-        live["status"]["conditions"] = newer["conditions"]
+    if live_status.get("conditions"):
+        live["status"]["conditions"] = live_status["conditions"]
 
 
 def hand_over(step: UndoStep, live: Json) -> None:
@@ -100,14 +100,16 @@ def hand_over(step: UndoStep, live: Json) -> None:
     The next server-side apply, such as Helm's, would conflict with our field manager.
     """
     metadata = live["metadata"]
-    earlier = [get_list(each.body, "managedFields") for each in step.changes]
-    known = restore_field_managers(get_list(metadata, "managedFields"), earlier, UNDO_FIELD_MANAGER)
+    earlier = [get_list(change.body, "managedFields") for change in step.changes]
+    managers = restore_field_managers(
+        get_list(metadata, "managedFields"), earlier, UNDO_FIELD_MANAGER
+    )
     if step.recreates:
         old = get_list(step.wanted, "metadata", "managedFields")
-        known += [each for each in old if get_string(each, "subresource") != "status"]
-    managers = {get_field_manager_key(each): each for each in known}
-    others = [each for key, each in managers.items() if key[0] != UNDO_FIELD_MANAGER]
-    # The API server ignores an empty list here. A list of one empty entry clears the managers.
+        managers += [manager for manager in old if get_string(manager, "subresource") != "status"]
+    by_key = {get_field_manager_key(manager): manager for manager in managers}
+    others = [manager for (name, *_), manager in by_key.items() if name != UNDO_FIELD_MANAGER]
+    # The API server ignores an empty list here. A list of one empty item clears the managers.
     metadata["managedFields"] = others or [{}]
     metadata.get("labels", {}).pop(LABEL_ASIDE, None)
     original = get_string_map(step.wanted, "metadata", "annotations")

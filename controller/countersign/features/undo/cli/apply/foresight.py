@@ -12,7 +12,7 @@ from countersign.features.undo.cli.apply.records import find_usable_approvals, l
 from countersign.features.undo.cli.apply.writer import is_lost_unless_saved, overwrites
 from countersign.features.undo.cli.context import Context
 from countersign.features.undo.cli.plan.helm import skip_with_whole_upgrades
-from countersign.features.undo.cli.plan.notes import StepCause, StepNote
+from countersign.features.undo.cli.plan.notes import NoteReason, StepNote
 from countersign.features.undo.cli.plan.outages import list_recreated
 from countersign.features.undo.cli.plan.planner import Plan
 from countersign.features.undo.cli.plan.step import UndoAction, UndoStep
@@ -30,8 +30,12 @@ from countersign.features.undo.history.entry import ObjectLocation
 from countersign.features.undo.history.kinds import must_store_history_in_secret
 from countersign.kube.document import get_uid
 
-_Requirement = tuple[Permission, StepNote]
-"""A permission that a step needs, and the step's obstacle without it."""
+
+class _Requirement(NamedTuple):
+    """A permission that a step needs, and the step's obstacle without it."""
+
+    permission: Permission
+    obstacle: StepNote
 
 
 class FeasiblePlan(NamedTuple):
@@ -44,7 +48,7 @@ def skip_infeasible_steps(context: Context, selection: Selection, plan: Plan) ->
     """Skips the steps that the user may not take, and those that depend on a skipped step."""
     required = _list_requirements(context, selection, plan)
     needed = {permission for own in required.values() for permission, _ in own}
-    needed.update(map(_build_annotating, plan.records))
+    needed.update(map(_permission_to_annotate, plan.records))
     saving = Permission("create", "", "configmaps", context.reader.store.namespace)
     if plan.has_work:
         needed.add(saving)
@@ -53,11 +57,11 @@ def skip_infeasible_steps(context: Context, selection: Selection, plan: Plan) ->
     if denied and read_username(context.cluster).startswith("system:serviceaccount:"):
         denied = set()
     obstacles = {}
-    for place, own in required.items():
-        if notes := [note for permission, note in own if permission in denied]:
+    for place, requirements in required.items():
+        if notes := [note for permission, note in requirements if permission in denied]:
             obstacles[place] = notes[0]
     steps = _skip_dependents(_skip_denied(plan.steps, obstacles))
-    records = [record for record in plan.records if _is_still_undone(record, plan, steps, denied)]
+    records = [record for record in plan.records if _keeps_record(record, plan, steps, denied)]
     return FeasiblePlan(plan._replace(steps=steps, records=records), saving not in denied)
 
 
@@ -70,15 +74,15 @@ def _list_requirements(
     required = {}
     for step in plan.steps:
         is_recreated = step.place in recreated
-        own = []
-        if StepCause.CLAIM_TAKEN in step.causes:  # Its remedy, --replace, deletes the PVC.
-            why = StepCause.MAY_NOT_REPLACE.of()
-            own.append((build_permission("delete", step.place), why))
+        requirements = []
+        if NoteReason.CLAIM_TAKEN in step.note_reasons:  # Its remedy, --replace, deletes the PVC.
+            obstacle = NoteReason.MAY_NOT_REPLACE.of()
+            requirements.append(_Requirement(build_permission("delete", step.place), obstacle))
         elif step.writes or is_recreated:
-            own += map(_require_ending, approvals.get(step.place, ()))
-            own += _require_writing(context, step, is_recreated=is_recreated)
-            own += _require_saving(context, step, is_recreated=is_recreated)
-        required[step.place] = own
+            requirements += map(_require_revoking, approvals.get(step.place, ()))
+            requirements += _require_writing(context, step, is_recreated=is_recreated)
+            requirements += _require_saving(context, step, is_recreated=is_recreated)
+        required[step.place] = requirements
     return required
 
 
@@ -98,21 +102,21 @@ def _find_approvals(
     if usable:
         live = select_present(read_live_objects(context.cluster, plan.namespaces))
         namespaces = {place.name: get_uid(document) for place, document in live.items()}
-    found = {}
+    approvals = {}
     for step in writes:
-        own = [record for record in approved if _is_part_of(step, record)]
+        records = [record for record in approved if _is_part_of(step, record)]
         if selection.kind is SelectionKind.DELETION:  # The other steps only serve that deletion.
-            own = list(approved)
+            records = list(approved)
         for uid in filter(
             None, (get_uid(step.live), namespaces.get(step.place.effective_namespace))
         ):
-            own += usable.get(uid, ())
-        found[step.place] = own
-    return found
+            records += usable.get(uid, ())
+        approvals[step.place] = records
+    return approvals
 
 
-def _require_ending(record: DeletionRecord) -> _Requirement:
-    return _build_annotating(record), StepCause.MAY_NOT_END.of(record.name)
+def _require_revoking(record: DeletionRecord) -> _Requirement:
+    return _Requirement(_permission_to_annotate(record), NoteReason.MAY_NOT_END.of(record.name))
 
 
 def _require_writing(
@@ -120,7 +124,8 @@ def _require_writing(
 ) -> Iterator[_Requirement]:
     record = find_retaining_record(context.records, step) if needs_old_volume(step) else None
     if record:
-        yield _build_annotating(record), StepCause.MAY_NOT.of("restore retained volumes")
+        obstacle = NoteReason.MAY_NOT.of("restore retained volumes")
+        yield _Requirement(_permission_to_annotate(record), obstacle)
     verbs = ["update"]
     if is_recreated:
         verbs = ["delete", "create"]
@@ -132,15 +137,15 @@ def _require_writing(
         verbs = []
     for verb in verbs:
         permission = build_permission(verb, step.place)
-        yield permission, StepCause.MAY_NOT.of(permission.describe())
+        yield _Requirement(permission, NoteReason.MAY_NOT.of(permission.describe()))
 
 
 def _require_saving(
     context: Context, step: UndoStep, *, is_recreated: bool
 ) -> Iterator[_Requirement]:
     """Yields the permissions for saving the live object, if the step must fail without a copy."""
-    is_precious = is_recreated or (overwrites(step) and is_lost_unless_saved(step))
-    if context.options.accept_loss or not (is_precious and context.reader.store.is_on):
+    must_save = is_recreated or (overwrites(step) and is_lost_unless_saved(step))
+    if context.options.accept_loss or not (must_save and context.reader.store.is_on):
         return
     history = context.reader.store.namespace
     permissions = [Permission("create", "", "configmaps", history)]
@@ -149,10 +154,10 @@ def _require_saving(
     if is_recreated:  # Finding its dependents lists every kind. Most roles may not list Secrets.
         permissions.append(Permission("list", "", "secrets", step.place.namespace))
     for permission in permissions:
-        yield permission, StepCause.MAY_NOT_SAVE.of(permission.describe())
+        yield _Requirement(permission, NoteReason.MAY_NOT_SAVE.of(permission.describe()))
 
 
-def _build_annotating(record: DeletionRecord) -> Permission:
+def _permission_to_annotate(record: DeletionRecord) -> Permission:
     return build_permission("patch", locate_record(record))
 
 
@@ -172,13 +177,13 @@ def _skip_denied(
     group = [step.place for step in list_replaced_with_claims(steps)]
     if notes := [denials[place] for place in reversed(group) if place in denials]:
         obstacles = dict.fromkeys(writes.intersection(group), notes[0]) | obstacles
-    skipped = []
+    all_steps = []
     for step in skip_with_whole_upgrades(steps, obstacles):
-        if StepCause.CLAIM_TAKEN in step.causes and step.place in denials:
-            skipped.append(step.skip(*step.obstacles, denials[step.place]))
+        if NoteReason.CLAIM_TAKEN in step.note_reasons and step.place in denials:
+            all_steps.append(step.skip(*step.obstacles, denials[step.place]))
         else:
-            skipped.append(step)
-    return skipped
+            all_steps.append(step)
+    return all_steps
 
 
 def _skip_dependents(steps: Sequence[UndoStep]) -> list[UndoStep]:
@@ -194,7 +199,7 @@ def _skip_dependents(steps: Sequence[UndoStep]) -> list[UndoStep]:
     return [failed.get(step.place, step) for step in steps]
 
 
-def _is_still_undone(
+def _keeps_record(
     record: DeletionRecord, plan: Plan, steps: Sequence[UndoStep], denied: set[Permission]
 ) -> bool:
     """Whether the plan keeps the record, once its steps have been reduced to `steps`.
@@ -202,7 +207,7 @@ def _is_still_undone(
     If the user may not end an approval, and no step has an obstacle, the record stays, so that
     `check_permission` (records.py) reports the denial.
     """
-    if _build_annotating(record) in denied:
+    if _permission_to_annotate(record) in denied:
         is_open = record.kind is RecordKind.APPROVED and not record.restoring_into
         return is_open and not any(step.obstacles for step in steps)
     had_writes = any(step.writes and _is_part_of(step, record) for step in plan.steps)

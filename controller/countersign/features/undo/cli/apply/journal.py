@@ -10,7 +10,7 @@ import secrets
 from collections.abc import Iterator, Mapping, Sequence
 from datetime import timedelta
 from functools import cached_property, partial
-from typing import Final
+from typing import Final, NamedTuple
 
 from countersign.cli.cluster.kubectl import KubectlClient, KubectlError, run_concurrently
 from countersign.features.undo.cli.plan.planner import Plan
@@ -54,8 +54,12 @@ from countersign.kube.document import (
 
 _MIN_RETENTION: Final = timedelta(days=1)
 _DENIED: Final = "the write to the history was denied"
-PlannedWrite = tuple[UndoStep, str, JsonObject]
-"""A step, its operation, and the resulting object."""
+
+
+class PlannedWrite(NamedTuple):
+    step: UndoStep
+    operation: str
+    new_object: JsonObject
 
 
 class UndoJournal:
@@ -108,7 +112,7 @@ class UndoJournal:
 
     def _record_writes(self, writes: Sequence[PlannedWrite]) -> set[ObjectLocation]:
         if not self._store.is_on:
-            return {step.place for step, _, _ in writes}
+            return {write.step.place for write in writes}
         entries = []
         failed = set()
         for step, operation, new in writes:
@@ -159,9 +163,9 @@ class UndoJournal:
         entry = self._build_history_entry(
             ObjectLocation("", "v1", "configmaps", "", self.name), UPDATE, steps, len(packed)
         )
-        head = self._build_entry_config_map(entry, steps[0], packed)
-        head["metadata"]["labels"][LABEL_FINISHED] = "true"
-        return bool(self._create_objects("configmaps", [head]))
+        config_map = self._build_entry_config_map(entry, steps[0], packed)
+        config_map["metadata"]["labels"][LABEL_FINISHED] = "true"
+        return bool(self._create_objects("configmaps", [config_map]))
 
     def _list_deletions_of_bound_claims(self, steps: Sequence[UndoStep]) -> Iterator[str]:
         """Yields the names of the entries that record the deletion of a PVC that is back.
@@ -198,10 +202,10 @@ class UndoJournal:
     ) -> Json:
         undone = [self._stored.get(change.entry.name) for change in step.changes]
         environments = max((stored.environments for stored in undone if stored), default="")
-        made = build_entry_config_map(entry, compressed_body, environments, {})
-        made["metadata"]["labels"][LABEL_RUN] = self.name
-        made["metadata"]["labels"][LABEL_OWN] = "true"
-        return made
+        config_map = build_entry_config_map(entry, compressed_body, environments, {})
+        config_map["metadata"]["labels"][LABEL_RUN] = self.name
+        config_map["metadata"]["labels"][LABEL_OWN] = "true"
+        return config_map
 
     def _build_entry_secret(
         self, entry_config_map: JsonObject, step: UndoStep, compressed_body: bytes
@@ -250,6 +254,6 @@ def _list_finished_changes(step: UndoStep) -> Iterator[tuple[str, list[str]]]:
         return
     for change in step.changes:
         names = map(format_field_path, list_unreverted_fields(change))
-        left = [name for name in names if name in step.open_fields]
+        open_fields = [name for name in names if name in step.open_fields]
         if change.entry.uid:
-            yield change.entry.name, left
+            yield change.entry.name, open_fields

@@ -11,7 +11,7 @@ from typing import Final
 
 from countersign.features.undo.cli.add_ons import find_add_ons
 from countersign.features.undo.cli.plan.callbacks import ADMISSION_GROUP, API_SERVICES
-from countersign.features.undo.cli.plan.notes import StepCause, StepNote
+from countersign.features.undo.cli.plan.notes import NoteReason, StepNote
 from countersign.features.undo.cli.plan.step import UndoAction, UndoStep
 from countersign.features.undo.cli.read.claims import may_use_claim
 from countersign.features.undo.history.kinds import DEFINITIONS, is_custom_resource_group
@@ -58,11 +58,11 @@ def find_stage(step: UndoStep) -> Stage:
     kind = place.qualified_resource
     is_deletion = step.action is UndoAction.DELETE
     is_token = get_string(step.wanted, "type").endswith("-token")
-    precedes_secrets = any(row.precedes_secrets for row in find_add_ons(place, step.wanted))
+    precedes_secrets = any(add_on.precedes_secrets for add_on in find_add_ons(place, step.wanted))
     rules = [
         (Stage.HELM_REVISIONS, is_deletion and step.revision),
         (Stage.DELETIONS_AND_DEFINITIONS, is_deletion or kind == DEFINITIONS),
-        (Stage.NAMESPACES, kind == "namespaces" and step.action is UndoAction.RESTORE),
+        (Stage.NAMESPACES, place.is_namespace and step.action is UndoAction.RESTORE),
         (Stage.CLAIMS, step.is_claim),
         (Stage.PAUSED_OWNERS_OF_SECRETS, precedes_secrets and step.action is UndoAction.RESTORE),
         (Stage.WEBHOOKS, place.group == ADMISSION_GROUP or kind == API_SERVICES),
@@ -71,7 +71,7 @@ def find_stage(step: UndoStep) -> Stage:
         (Stage.WORKLOADS, place.group in ("apps", "batch") or kind == "replicationcontrollers"),
         (Stage.CUSTOM_RESOURCES, is_custom_resource_group(place.group)),
         (Stage.GRANTS, place.resource.endswith("rolebindings") or is_token),
-        (Stage.SECRETS, kind == "secrets"),
+        (Stage.SECRETS, place.is_secret),
     ]
     return next((stage for stage, applies in rules if applies), Stage.CONFIGURATION)
 
@@ -106,27 +106,27 @@ def find_missing_prerequisite(step: UndoStep, failed: Sequence[UndoStep]) -> Ste
     for other in failed:
         is_absent_definition = other.place.qualified_resource == DEFINITIONS and not other.live
         if is_absent_definition and other.place.name == step.place.qualified_resource:
-            return StepCause.NO_DEFINITION.of()
-        is_absent_namespace = other.place.qualified_resource == "namespaces" and not other.live
+            return NoteReason.NO_DEFINITION.of()
+        is_absent_namespace = other.place.is_namespace and not other.live
         if is_absent_namespace and other.place.name == step.place.namespace and not step.live:
-            return StepCause.NO_NAMESPACE.of()
+            return NoteReason.NO_NAMESPACE.of()
     starts_pods = find_stage(step) in (Stage.CUSTOM_RESOURCES, Stage.WORKLOADS)
     if step.action is not UndoAction.RESTORE or not starts_pods:
         return None
     not_restored = [other for other in failed if other.recreates]
     # 2.
     if claims := _name_claims_used_by(step, not_restored):
-        return StepCause.NO_DATA.of(claims)
+        return NoteReason.NO_DATA.of(claims)
     # 3.
     for other in not_restored:
         is_absent_here = other.place.namespace == step.place.namespace and not other.live
         if is_absent_here and find_stage(other) is Stage.POD_RESTRICTIONS:
-            return StepCause.UNRESTRICTED.of(other.place)
+            return NoteReason.UNRESTRICTED.of(other.place)
     # 4.
     uids = step.old_uids
     for other in not_restored:
         if other.part_of & uids and (not other.live or is_terminating(other.live)):
-            return StepCause.NO_PART.of(other.place)
+            return NoteReason.NO_PART.of(other.place)
     return None
 
 

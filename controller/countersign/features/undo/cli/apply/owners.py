@@ -30,13 +30,13 @@ class Owners:
 
     def __init__(self, context: Context, steps: Sequence[UndoStep]) -> None:
         self._context = context
-        self._planned = {each.place: each.live for each in steps}
-        self._current = dict(self._planned)
+        self._live_at_start = {step.place: step.live for step in steps}
+        self._current = dict(self._live_at_start)
         # An owner counts even if an earlier run has restored it.
         self._places = {uid: step.place for step in steps for uid in step.old_uids}
-        self._read: dict[tuple[str, str, str], JsonObject] = {}
+        self._namesakes: dict[tuple[str, str, str], JsonObject] = {}
 
-    def note(self, place: ObjectLocation, document: JsonObject) -> None:
+    def remember(self, place: ObjectLocation, document: JsonObject) -> None:
         """Remembers that `document` is the live object at `place`. It is empty if there is none."""
         self._current[place] = document
 
@@ -71,23 +71,23 @@ class Owners:
             return self._current[self._places[uid]]
         namesake = self._read_namesake(step.place.namespace, old)
         # The newer PVC is already gone if an interrupted run has deleted it.
-        newer = self._planned.get(step.place)
-        is_heir = replaces_claim and (not newer or get_uid(namesake) in get_owner_uids(newer))
-        return namesake if is_heir or get_uid(namesake) == uid else {}
+        newer = self._live_at_start.get(step.place)
+        is_successor = replaces_claim and (not newer or get_uid(namesake) in get_owner_uids(newer))
+        return namesake if is_successor or get_uid(namesake) == uid else {}
 
     def _read_namesake(self, namespace: str, reference: JsonObject) -> JsonObject:
         """Returns the live object that the reference names, or {} if it is absent or forbidden."""
         key = (namespace, *identify_owner(reference))
-        if key not in self._read:
+        if key not in self._namesakes:
             try:
-                self._read[key] = read_owner(self._context.cluster, namespace, reference)
+                self._namesakes[key] = read_owner(self._context.cluster, namespace, reference)
             except KubectlError as error:
                 if not error.is_forbidden:
                     raise
-                self._read[key] = {}
+                self._namesakes[key] = {}
                 warning = (
                     f"Warning: the owner {key[1]} {key[2]} cannot be read, "
                     f"so its objects are restored without it: {error}"
                 )
                 self._context.terminal.print_line(style_yellow(warning))
-        return self._read[key]
+        return self._namesakes[key]

@@ -8,7 +8,7 @@ from countersign.cli.cluster.kubectl import KubectlClient, KubectlError
 from countersign.features.undo.cli.apply.documents import build_creation
 from countersign.features.undo.cli.apply.quotas import is_quota_denial
 from countersign.features.undo.cli.apply.requests import write_object
-from countersign.features.undo.cli.plan.notes import StepCause, StepNote
+from countersign.features.undo.cli.plan.notes import NoteReason, StepNote
 from countersign.features.undo.cli.plan.step import UndoAction, UndoStep
 from countersign.features.undo.cli.verify.rollouts import WORKLOADS
 from countersign.features.undo.history.entry import ObjectLocation
@@ -33,7 +33,7 @@ def explain_denied_pods(cluster: KubectlClient, step: UndoStep) -> StepNote | No
         write_object(cluster, "create", pods, _build_pod(step), dry_run=True)
     except KubectlError as error:
         if "violates PodSecurity" in error.status.message:
-            return StepCause.PODS_DENIED.of(error.status.message.partition("forbidden: ")[2])
+            return NoteReason.PODS_DENIED.of(error.status.message.partition("forbidden: ")[2])
         # The API server checks the name and the quotas only after Pod Security.
         has_passed = error.is_conflict or is_quota_denial(error.status)
         if not (is_revert or has_passed):
@@ -69,5 +69,5 @@ def _find_warning(cluster: KubectlClient, step: UndoStep) -> StepNote | None:
     except KubectlError as error:
         for line in error.answer.splitlines():
             if line.startswith("Warning: would violate PodSecurity"):
-                return StepCause.PODS_DENIED.of(line.removeprefix("Warning: "))
+                return NoteReason.PODS_DENIED.of(line.removeprefix("Warning: "))
     return None

@@ -26,10 +26,10 @@ def is_quota_denial(status: Status) -> bool:
 
 def fits_quota_without(status: Status, live: JsonObject) -> bool:
     """Whether a quota has denied the creation only because it counts the live object too."""
-    found = _DENIAL.search(status.message)
-    if not (found and is_quota_denial(status)):
+    denial = _DENIAL.search(status.message)
+    if not (denial and is_quota_denial(status)):
         return False
-    requested, used, limited = map(_parse_amounts, found.groups())
+    requested, used, limited = map(_parse_amounts, denial.groups())
     for resource, amount in requested.items():
         remaining = used.get(resource, 0) - _measure(live, resource)
         if remaining + amount > limited.get(resource, 0):
@@ -45,8 +45,8 @@ def _parse_amounts(text: str) -> dict[str, float]:
 def _measure(live: JsonObject, resource: str) -> float:
     """Returns how much the object uses of a quota's resource, such as `requests.storage`."""
     scope, _, name = resource.rpartition("/")
-    own_class = get_string(live, "spec", "storageClassName") + _CLASS_SUFFIX
-    if scope.endswith(_CLASS_SUFFIX) and scope != own_class:
+    class_scope = get_string(live, "spec", "storageClassName") + _CLASS_SUFFIX
+    if scope.endswith(_CLASS_SUFFIX) and scope != class_scope:
         return 0
     if name == "requests.storage":
         return parse_quantity_bytes(get_string(live, "spec", "resources", "requests", "storage"))

@@ -116,4 +116,4 @@ def _is_revoked(cluster: KubectlClient, path: str) -> bool:
     if not change_request:
         return True
     conditions = get_list(change_request, "status", "conditions")
-    return any(get_string(each, "type") == UNDONE for each in conditions)
+    return any(get_string(condition, "type") == UNDONE for condition in conditions)

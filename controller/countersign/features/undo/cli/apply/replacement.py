@@ -10,13 +10,13 @@ from contextlib import suppress
 
 from countersign.cli.cluster.kubectl import KubectlError, run_concurrently
 from countersign.features.undo.cli.apply.documents import build_creation
-from countersign.features.undo.cli.apply.journal import UndoJournal
+from countersign.features.undo.cli.apply.journal import PlannedWrite, UndoJournal
 from countersign.features.undo.cli.apply.owners import Owners
 from countersign.features.undo.cli.apply.pod_security import explain_denied_pods
 from countersign.features.undo.cli.apply.quotas import fits_quota_without
 from countersign.features.undo.cli.apply.requests import MAX_ATTEMPTS, delete_object, write_object
 from countersign.features.undo.cli.context import Context
-from countersign.features.undo.cli.plan.notes import StepCause, StepNote
+from countersign.features.undo.cli.plan.notes import NoteReason, StepNote
 from countersign.features.undo.cli.plan.step import UndoAction, UndoStep
 from countersign.features.undo.cli.plan.volumes import find_claims_lost_by_replacing
 from countersign.features.undo.cli.read.dependents import read_dependents
@@ -31,7 +31,7 @@ class UnsafeReplacementError(Exception):
 
     def __init__(self, culprit: UndoStep, reason: StepNote) -> None:
         super().__init__()
-        self.reasons = (StepCause.NOT_REPLACED.of(culprit.place), reason)
+        self.reasons = (NoteReason.NOT_REPLACED.of(culprit.place), reason)
 
 
 class Replacements:
@@ -60,27 +60,27 @@ class Replacements:
             if denial := explain_denied_pods(self._cluster, step.take(UndoAction.REPLACE)):
                 raise UnsafeReplacementError(step, denial)
         live = select_present(read_live_objects(self._cluster, (step.place for step in steps)))
-        doomed = [
+        deletions = [
             step._replace(action=UndoAction.DELETE, live=live.get(step.place, step.live))
             for step in steps
         ]
-        dependents = self._list_dependents(doomed)
-        self._save([*dependents, *doomed])
+        dependents = self._list_dependents(deletions)
+        self._save([*dependents, *deletions])
         heading = "Would be deleted" if self._is_dry_run else "Deleted"
         for dependent in dependents:
             self._terminal.print_line(
                 f"{heading} with its replaced owner: {dependent.place.display_name}."
             )
-        return doomed
+        return deletions
 
-    def delete(self, doomed: Sequence[UndoStep]) -> None:
+    def delete(self, deletions: Sequence[UndoStep]) -> None:
         """Deletes the live objects, beginning with any whose deletion a dry run denies.
 
         That denial then stops the others before anything is deleted. The denied deletion is really
         sent, since a dry run opens no change request. Raises KubectlError.
         """
-        ordered = list(doomed)
-        if len(doomed) > 1:
+        ordered = list(deletions)
+        if len(deletions) > 1:
             ordered.sort(key=self._may_delete)
 
         def delete_all() -> None:
@@ -101,29 +101,29 @@ class Replacements:
         except KubectlError as error:
             is_accepted = error.status.reason == "AlreadyExists"
             if not (is_accepted or fits_quota_without(error.status, step.live)):
-                raise UnsafeReplacementError(step, StepCause.NOT_ACCEPTED.of(str(error))) from None
+                raise UnsafeReplacementError(step, NoteReason.NOT_ACCEPTED.of(str(error))) from None
 
-    def _list_dependents(self, doomed: Sequence[UndoStep]) -> list[UndoStep]:
+    def _list_dependents(self, deletions: Sequence[UndoStep]) -> list[UndoStep]:
         """Returns a step for each object that the garbage collector would delete with these."""
         try:
-            owned = read_dependents(self._cluster, [step.live for step in doomed])
+            owned = read_dependents(self._cluster, [step.live for step in deletions])
         except KubectlError as error:
             if self._accepts_loss:
                 return []
-            why = StepCause.DEPENDENTS_UNKNOWN.of(str(error))
-            raise UnsafeReplacementError(doomed[0], why) from None
-        for step in doomed:
+            reason = NoteReason.DEPENDENTS_UNKNOWN.of(str(error))
+            raise UnsafeReplacementError(deletions[0], reason) from None
+        for step in deletions:
             owned.pop(step.place, None)
-        dependents = [doomed[0]._replace(place=place, live=owned[place]) for place in owned]
+        dependents = [deletions[0]._replace(place=place, live=owned[place]) for place in owned]
         if claims := [step.place.namespaced_name for step in dependents if step.is_claim]:
-            raise UnsafeReplacementError(doomed[0], StepCause.LOSES_CLAIMS.of(claims))
+            raise UnsafeReplacementError(deletions[0], NoteReason.LOSES_CLAIMS.of(claims))
         return dependents
 
     def _save(self, steps: Sequence[UndoStep]) -> None:
-        unsaved = self._journal.record_writes([(step, DELETE, {}) for step in steps])
+        unsaved = self._journal.record_writes([PlannedWrite(step, DELETE, {}) for step in steps])
         for step in steps:
             if step.place in unsaved and not self._accepts_loss:
-                raise UnsafeReplacementError(step, StepCause.NOT_SAVED.of(self._journal.fault))
+                raise UnsafeReplacementError(step, NoteReason.NOT_SAVED.of(self._journal.fault))
 
     def _may_delete(self, step: UndoStep) -> bool:
         with suppress(KubectlError):
@@ -144,7 +144,10 @@ class Replacements:
                 if get_uid(live) != get_uid(step.live):
                     raise
                 step = step._replace(live=live)
-                if self._journal.record_writes([(step, DELETE, {})]) and not self._accepts_loss:
+                if (
+                    self._journal.record_writes([PlannedWrite(step, DELETE, {})])
+                    and not self._accepts_loss
+                ):
                     raise
-        self._owners.note(step.place, {})
+        self._owners.remember(step.place, {})
         self.missing[step.place] = step.take(UndoAction.RESTORE)

@@ -36,10 +36,10 @@ def write_object(
         except KubectlError as error:
             if place.qualified_resource != "services":
                 raise
-            modest = give_up_taken_value(document, error.status)
-            if modest is None:
+            without_taken_value = give_up_taken_value(document, error.status)
+            if without_taken_value is None:
                 raise
-            document = modest
+            document = without_taken_value
 
 
 def edit_object(

@@ -56,8 +56,8 @@ def give_up_taken_value(service: JsonObject, status: Status) -> Json | None:
         if cause.field.startswith("spec.clusterIP"):
             spec.pop("clusterIP", None)
             spec.pop("clusterIPs", None)
-        elif found := _NODE_PORT_FIELD.fullmatch(cause.field):
-            taken = spec["ports"][int(found[1])].get("nodePort")
+        elif port_field := _NODE_PORT_FIELD.fullmatch(cause.field):
+            taken = spec["ports"][int(port_field[1])].get("nodePort")
             for port in spec["ports"]:  # TCP and UDP may share it.
                 if port.get("nodePort") == taken:
                     port.pop("nodePort", None)

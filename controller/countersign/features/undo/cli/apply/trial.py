@@ -33,7 +33,7 @@ from countersign.features.undo.cli.apply.writer import (
     needs_recreation,
 )
 from countersign.features.undo.cli.context import Context
-from countersign.features.undo.cli.plan.notes import StepCause, StepNote
+from countersign.features.undo.cli.plan.notes import NoteReason, StepNote
 from countersign.features.undo.cli.plan.objects import changes_pod_security
 from countersign.features.undo.cli.plan.planner import Plan
 from countersign.features.undo.cli.plan.step import UndoAction, UndoStep
@@ -56,7 +56,7 @@ def try_plan(context: Context, plan: Plan) -> TriedPlan:
     """Returns what dry runs show about the plan's steps. Raises KubectlError."""
     trial = _Trial(context, plan)
     trial.run()
-    steps = [trial.refused.get(step.place, step) for step in plan.steps]
+    steps = [trial.failed.get(step.place, step) for step in plan.steps]
     return TriedPlan(plan._replace(steps=steps), sorted(trial.untried))
 
 
@@ -67,60 +67,60 @@ class _Trial:
         self._plan = plan
         self._journal = UndoJournal(context.cluster, context.reader.store, plan, dry_run=True)
         self._replacements = Replacements(context, self._journal, Owners(context, plan.steps))
-        self.refused = {step.place: step for step in plan.steps if step.action is UndoAction.CANNOT}
+        self.failed = {step.place: step for step in plan.steps if step.action is UndoAction.CANNOT}
         self.untried: set[ObjectLocation] = set()
 
     def run(self) -> None:
         """Tries each write, and collects the steps that would fail or cannot be tried."""
         namespaces = read_live_objects(self._cluster, self._plan.namespaces)
-        absent = {place.name for place, found in namespaces.items() if is_deleted(found)}
+        absent = {place.name for place, live in namespaces.items() if is_deleted(live)}
         replaced = list_replaced_with_claims(self._plan.steps)
         self._try_replacement(replaced)
-        done = {step.place for step in replaced}
+        tried = {step.place for step in replaced}
         for _, planned in split_into_batches(self._list_writes()):
             batch = []
             for step in planned:
-                if step.place in done:
+                if step.place in tried:
                     continue
                 if obstacle := self._find_obstacle(step):
-                    self._refuse(step, obstacle)
+                    self._fail(step, obstacle)
                 elif step.place.namespace in absent:
                     self.untried.add(step.place)
                 else:
                     batch.append(step)
             self._try_saving(batch)
-            batch = [step for step in batch if step.place not in self.refused]
+            batch = [step for step in batch if step.place not in self.failed]
             run_concurrently(*(partial(self._try_step, step) for step in batch))
 
     def _list_writes(self) -> list[UndoStep]:
-        return [step for step in self._plan.steps if step.writes and step.place not in self.refused]
+        return [step for step in self._plan.steps if step.writes and step.place not in self.failed]
 
-    def _refuse(self, step: UndoStep, *reasons: StepNote) -> None:
-        self.refused[step.place] = step.skip(*reasons)
+    def _fail(self, step: UndoStep, *reasons: StepNote) -> None:
+        self.failed[step.place] = step.skip(*reasons)
 
     def _find_obstacle(self, step: UndoStep) -> StepNote | None:
         if find_stage(step) is Stage.WEBHOOKS:
-            return find_missing_backend(self._cluster, step, self._plan.steps, self.refused.keys())
-        return find_missing_prerequisite(step, list(self.refused.values()))
+            return find_missing_backend(self._cluster, step, self._plan.steps, self.failed.keys())
+        return find_missing_prerequisite(step, list(self.failed.values()))
 
     def _try_saving(self, steps: Sequence[UndoStep]) -> None:
         """Fails each step that must save its live object in the history, and could not."""
         if self._context.options.accept_loss:
             return
-        precious = list(filter(is_lost_unless_saved, steps))
-        unsaved = self._journal.record_writes(list_overwrites(precious))
-        for step in precious:
+        to_save = list(filter(is_lost_unless_saved, steps))
+        unsaved = self._journal.record_writes(list_overwrites(to_save))
+        for step in to_save:
             if step.place in unsaved:
-                self._refuse(step, StepCause.NOT_SAVED.of(self._journal.fault))
+                self._fail(step, NoteReason.NOT_SAVED.of(self._journal.fault))
 
     def _try_replacement(self, group: Sequence[UndoStep]) -> None:
         """Tries to delete and recreate the objects. If one fails, the whole group does."""
         if not group:
             return
         try:
-            check_other_claims(group, list(self.refused.values()))
-            for doomed in self._replacements.prepare(group):
-                delete_object(self._cluster, doomed, dry_run=True)
+            check_other_claims(group, list(self.failed.values()))
+            for deletion in self._replacements.prepare(group):
+                delete_object(self._cluster, deletion, dry_run=True)
         except UnsafeReplacementError as error:
             reasons: Sequence[StepNote] = error.reasons
         except KubectlError as error:
@@ -128,7 +128,7 @@ class _Trial:
         else:
             return
         for step in group:
-            self._refuse(step, *reasons)
+            self._fail(step, *reasons)
 
     def _try_step(self, step: UndoStep) -> None:
         try:
@@ -143,19 +143,19 @@ class _Trial:
                 case _:  # The object exists, and gets only its volume or its owner.
                     pass
         except MALFORMED_DATA_ERRORS:
-            self._refuse(step, StepCause.MALFORMED.of())
+            self._fail(step, NoteReason.MALFORMED.of())
         except KubectlError as error:
             if self._may_succeed_in_real_run(step, error):
                 self.untried.add(step.place)
             else:
-                self._refuse(step, explain_error(error))
+                self._fail(step, explain_error(error))
 
     def _try_update(self, step: UndoStep) -> None:
         if denial := explain_denied_pods(self._cluster, step):
             if any(changes_pod_security(other, step) for other in self._list_writes()):
                 self.untried.add(step.place)
             else:
-                self._refuse(step, denial)
+                self._fail(step, denial)
             return
         try:
             write_object(self._cluster, "replace", step.place, build_update(step), dry_run=True)
@@ -165,7 +165,7 @@ class _Trial:
             if self._context.options.replace:
                 self._try_replacement([step])
             else:
-                self._refuse(step, StepCause.IMMUTABLE_FIELDS.of())
+                self._fail(step, NoteReason.IMMUTABLE_FIELDS.of())
 
     def _may_succeed_in_real_run(self, step: UndoStep, error: KubectlError) -> bool:
         """Whether the plan's other writes may prevent the error that the dry run has met."""

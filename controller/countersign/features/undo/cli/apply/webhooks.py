@@ -23,7 +23,7 @@ from countersign.features.undo.cli.context import Context
 from countersign.features.undo.cli.dialog import WaitTimeoutError, wait_until
 from countersign.features.undo.cli.plan.callbacks import Callback, list_callbacks
 from countersign.features.undo.cli.plan.needs import get_resulting_object
-from countersign.features.undo.cli.plan.notes import StepCause, StepNote
+from countersign.features.undo.cli.plan.notes import NoteReason, StepNote
 from countersign.features.undo.cli.plan.step import UndoAction, UndoStep
 from countersign.features.undo.cli.read.backends import lacks_ready_endpoint
 from countersign.features.undo.cli.read.live import try_reading_live_objects
@@ -61,22 +61,26 @@ def select_late_steps(steps: Sequence[UndoStep], callbacks: Sequence[Callback]) 
     What a webhook may need in order to run never waits. If a webhook intercepts any other step,
     all the other steps wait, so that they keep their order among each other.
     """
-    homes = {callback.service.namespace for callback in callbacks}
-    others = [step for step in steps if not _may_be_part_of_webhook(step, homes)]
+    backend_namespaces = {callback.service.namespace for callback in callbacks}
+    others = [step for step in steps if not _may_webhook_need(step, backend_namespaces)]
     for callback in callbacks:
-        if any(_is_seen_by(callback, step) for step in others):
+        if any(_intercepts(callback, step) for step in others):
             return others
     return []
 
 
-def _may_be_part_of_webhook(step: UndoStep, homes: set[str]) -> bool:
+def _may_webhook_need(step: UndoStep, backend_namespaces: set[str]) -> bool:
     stage = find_stage(step)
     if stage in (Stage.CUSTOM_RESOURCES, Stage.HELM_REVISIONS):
         return False
-    return stage is Stage.CLAIMS or not step.place.namespace or step.place.namespace in homes
+    return (
+        stage is Stage.CLAIMS
+        or not step.place.namespace
+        or step.place.namespace in backend_namespaces
+    )
 
 
-def _is_seen_by(callback: Callback, step: UndoStep) -> bool:
+def _intercepts(callback: Callback, step: UndoStep) -> bool:
     """Whether the webhook may intercept the step's object, or the pods of its workload."""
     if find_stage(step) is Stage.WORKLOADS and callback.intercepts("", "pods"):
         return True
@@ -90,16 +94,16 @@ def find_missing_backend(
     failed: Container[ObjectLocation],
 ) -> StepNote | None:
     """Returns an obstacle if the webhook would lack its Service or pods after the other steps."""
-    coming = {step.place: step.wanted for step in plan if step.writes and step.place not in failed}
+    planned = {step.place: step.wanted for step in plan if step.writes and step.place not in failed}
     for place, service in _read_services(cluster, [webhook]).items():
-        if is_deleted(service) and not coming.get(place):
-            return StepCause.NO_SERVICE.of(place)
+        if is_deleted(service) and not planned.get(place):
+            return NoteReason.NO_SERVICE.of(place)
         if is_server_error(service):
-            return StepCause.DEPENDS_ON_UNREAD.of(place)
-        document = service.document if isinstance(service, Present) else coming.get(place, {})
+            return NoteReason.DEPENDS_ON_UNREAD.of(place)
+        document = service.document if isinstance(service, Present) else planned.get(place, {})
         workloads = _list_selected_workloads(plan, place, document)
         if absent := [workload for workload in workloads if workload in failed]:
-            return StepCause.NO_PODS.of(_name_all(absent))
+            return NoteReason.NO_PODS.of(_name_all(absent))
     return None
 
 
@@ -160,7 +164,7 @@ def wait_for_answers(
     probes: dict[ObjectLocation, UndoStep] = {}
     for callback in callbacks:
         for step in steps:
-            if _is_seen_by(callback, step):
+            if _intercepts(callback, step):
                 probes[callback.service] = step
                 break
 

@@ -38,7 +38,7 @@ from countersign.features.undo.cli.apply.services import describe_other_values, 
 from countersign.features.undo.cli.context import Context
 from countersign.features.undo.cli.dialog import WaitTimeoutError, wait_until
 from countersign.features.undo.cli.plan.losses import add_questions, spare_owners_of_data
-from countersign.features.undo.cli.plan.notes import StepCause, StepNote
+from countersign.features.undo.cli.plan.notes import NoteReason, StepNote
 from countersign.features.undo.cli.plan.objects import plan_undo_step
 from countersign.features.undo.cli.plan.step import UndoAction, UndoStep
 from countersign.features.undo.cli.read.blockers import explain_blocked_deletions
@@ -89,7 +89,7 @@ class Writer:
         self._written: dict[ObjectLocation, tuple[UndoStep, JsonObject]] = {}
         self._has_recorded_creations = False
         self._total = sum(step.writes for step in steps)
-        self._numbers = count(1)
+        self._progress = count(1)
         self.replacements = Replacements(context, journal, self._owners)
         self.failed: dict[ObjectLocation, UndoStep] = {}
 
@@ -97,7 +97,7 @@ class Writer:
         self.failed[step.place] = step.skip(*reasons)
 
     def drop_failed(self, steps: Iterable[UndoStep]) -> list[UndoStep]:
-        return [each for each in steps if each.place not in self.failed]
+        return [step for step in steps if step.place not in self.failed]
 
     def apply(self, steps: Sequence[UndoStep]) -> None:
         """Saves and writes the steps in batches, each batch concurrently.
@@ -107,7 +107,7 @@ class Writer:
 
         def apply_and_count(step: UndoStep) -> None:
             self._apply_step(step)
-            done = min(next(self._numbers), self._total)
+            done = min(next(self._progress), self._total)
             self._terminal.set_progress(f"Applying the plan: {done} of {self._total} objects ...")
 
         steps = [step for step in steps if step.place not in self._written]
@@ -129,27 +129,27 @@ class Writer:
         A step fails if its object is still there after two minutes. Returns the steps that have
         not failed. Those that have waited now have an empty `live`.
         """
-        ending = {each.place for each in steps if each.action is UndoAction.RESTORE and each.live}
-        stuck = {each.place: each.live for each in steps if each.place in ending}
+        awaited = {step.place for step in steps if step.action is UndoAction.RESTORE and step.live}
+        stuck = {step.place: step.live for step in steps if step.place in awaited}
 
         def are_gone() -> bool:
-            for place, found in try_reading_live_objects(self._cluster, stuck).items():
-                if isinstance(found, Present) and is_terminating(found.document):
-                    stuck[place] = found.document
-                elif not is_server_error(found):
+            for place, live in try_reading_live_objects(self._cluster, stuck).items():
+                if isinstance(live, Present) and is_terminating(live.document):
+                    stuck[place] = live.document
+                elif not is_server_error(live):
                     del stuck[place]
             return not stuck
 
-        names = format_truncated_list(sorted(each.display_name for each in ending), 5)
+        names = format_truncated_list(sorted(place.display_name for place in awaited), 5)
         explain = partial(explain_blocked_deletions, self._cluster, stuck.values())
         with suppress(WaitTimeoutError):
             wait_until(
                 self._terminal, are_gone, f"the deletion of {names} is complete", "", explain
             )
-        steps = [each._replace(live={}) if each.place in ending else each for each in steps]
+        steps = [step._replace(live={}) if step.place in awaited else step for step in steps]
         for step in steps:
             if step.place in stuck:
-                self.fail(step, StepCause.STILL_TERMINATING.of())
+                self.fail(step, NoteReason.STILL_TERMINATING.of())
         return self.drop_failed(steps)
 
     def list_begun_replacements(self) -> list[UndoStep]:
@@ -164,7 +164,7 @@ class Writer:
         """
         secrets = set()
         for place, (step, _) in self._written.items():
-            if place.qualified_resource != "secrets":
+            if not place.is_secret:
                 continue
             had_owner = step.recreates and bool(get_owner_uids(step.wanted))
             if step.action is UndoAction.REPLACE or (had_owner and not step.is_token):
@@ -184,7 +184,7 @@ class Writer:
         creations: list[PlannedWrite] = []
         for step, written in self._written.values():
             if self._has_created(step, written):
-                creations.append((step._replace(live={}), CREATE, written))
+                creations.append(PlannedWrite(step._replace(live={}), CREATE, written))
         self._has_recorded_creations = True
         self._journal.record_writes(creations)
 
@@ -201,7 +201,7 @@ class Writer:
 
     def _has_created(self, step: UndoStep, written: JsonObject) -> bool:
         """Whether this undo, or the interrupted one that it finishes, has created the object."""
-        if StepCause.GETS_OWNER in step.causes:
+        if NoteReason.GETS_OWNER in step.note_reasons:
             return False
         if step.action is UndoAction.FINISH:
             return step.recreates and not self._journal.has_history_entry(get_uid(written))
@@ -212,7 +212,7 @@ class Writer:
         unsaved = self._journal.record_writes(list_overwrites(steps))
         for step in (each for each in steps if each.place in unsaved):
             if is_lost_unless_saved(step) and not self._options.accept_loss:
-                self.fail(step, StepCause.NOT_SAVED.of(self._journal.fault))
+                self.fail(step, NoteReason.NOT_SAVED.of(self._journal.fault))
             elif self._journal.may_write:  # Otherwise the user was warned with the plan.
                 warning = (
                     "Warning: continuing without saving "
@@ -227,23 +227,23 @@ class Writer:
         try:
             if step.action is UndoAction.DELETE:
                 delete_object(self._cluster, step)
-                self._note(step.place, {})
+                self._remember(step.place, {})
             elif written := self._write(step):
-                self._note(step.place, written)
+                self._remember(step.place, written)
                 self._written[step.place] = (step, self._restore_status(step, written))
         except UnsafeReplacementError as error:
             self.fail(step, *error.reasons)
         except MALFORMED_DATA_ERRORS:
-            self.fail(step, StepCause.MALFORMED.of())
+            self.fail(step, NoteReason.MALFORMED.of())
         except KubectlError as error:
             if error.is_conflict and attempts:
                 self._plan_again(step, attempts - 1)
             else:
                 self.fail(step, explain_error(error))
 
-    def _note(self, place: ObjectLocation, live: JsonObject) -> None:
+    def _remember(self, place: ObjectLocation, live: JsonObject) -> None:
         """Remembers that `live` is the object at `place`. It is empty if there is none."""
-        self._owners.note(place, live)
+        self._owners.remember(place, live)
         if live and not is_terminating(live):
             self.replacements.missing.pop(place, None)
 
@@ -258,9 +258,9 @@ class Writer:
         try:
             live = get_object_or_empty(self._cluster, step.place.api_path)
         except KubectlError as error:
-            self.fail(step, StepCause.ERROR.of(str(error)))
+            self.fail(step, NoteReason.ERROR.of(str(error)))
             return
-        self._note(step.place, live)
+        self._remember(step.place, live)
         if not step.changes:
             return
         created = step.action is UndoAction.DELETE
@@ -276,8 +276,8 @@ class Writer:
         if again.question and not is_answered:
             self.fail(step, again.question)
         elif again.action in (step.action, UndoAction.REPLACE, UndoAction.FINISH):
-            for each in self._save([again]):
-                self._apply_step(each, attempts)
+            for saved in self._save([again]):
+                self._apply_step(saved, attempts)
 
     def _write(self, step: UndoStep) -> JsonObject | None:
         """Creates or updates the object, and returns it. Returns None if the step has failed.
@@ -295,7 +295,7 @@ class Writer:
             if not needs_recreation(step, error):
                 raise
         if not self._options.replace:
-            self.fail(step, StepCause.IMMUTABLE_FIELDS.of())
+            self.fail(step, NoteReason.IMMUTABLE_FIELDS.of())
             return None
         self.replacements.delete(self.replacements.prepare([step]))
         if not self.wait_for_free_names([step.take(UndoAction.RESTORE)]):
@@ -321,9 +321,9 @@ class Writer:
                     raise
             return bool(created)
 
-        what = f"the ResourceQuota has room for {step.place.display_name} again"
+        description = f"the ResourceQuota has room for {step.place.display_name} again"
         with suppress(WaitTimeoutError):
-            wait_until(self._terminal, is_created, what, "")
+            wait_until(self._terminal, is_created, description, "")
             return created[0]
         return self._send("create", step, document)
 
@@ -350,8 +350,8 @@ class Writer:
         The exception is an object that was created paused, whose controller needs the old status.
         """
         status = get_mapping(step.wanted, "status")
-        is_wanted = step.recreates and is_custom_resource_group(step.place.group) and status
-        if not is_wanted or status == get_mapping(written, "status"):
+        needs_status = step.recreates and is_custom_resource_group(step.place.group) and status
+        if not needs_status or status == get_mapping(written, "status"):
             return written
         try:
             edit = partial(set_old_status, step)
@@ -385,9 +385,9 @@ class Writer:
             is_gone = isinstance(error, KubectlError) and error.is_not_found
             is_unfinished = (owners and not get_owner_uids(written)) or is_created_paused(step)
             if is_unfinished and self._was_deleted(step.place, written):
-                self.fail(step, StepCause.DELETED_AGAIN.of())
+                self.fail(step, NoteReason.DELETED_AGAIN.of())
             elif is_unfinished:
-                self.fail(step, StepCause.UNFINISHED.of(str(error)))
+                self.fail(step, NoteReason.UNFINISHED.of(str(error)))
             elif not is_gone:  # verify/steps.py reports an object that is gone again.
                 warning = (
                     f"Restored {step.place.display_name}, but not its field managers. "
@@ -397,10 +397,10 @@ class Writer:
 
     def _was_deleted(self, place: ObjectLocation, written: JsonObject) -> bool:
         """Whether a live read shows that the written object is gone. An error 404 does not."""
-        found = try_reading_live_objects(self._cluster, [place])[place]
-        if isinstance(found, Present):
-            return get_uid(found.document) != get_uid(written)
-        return isinstance(found, Absent)
+        live = try_reading_live_objects(self._cluster, [place])[place]
+        if isinstance(live, Present):
+            return get_uid(live.document) != get_uid(written)
+        return isinstance(live, Absent)
 
 
 def overwrites(step: UndoStep) -> bool:
@@ -412,9 +412,9 @@ def list_overwrites(steps: Sequence[UndoStep]) -> list[PlannedWrite]:
     writes: list[PlannedWrite] = []
     for step in steps:
         if step.action is UndoAction.DELETE:
-            writes.append((step, DELETE, {}))
+            writes.append(PlannedWrite(step, DELETE, {}))
         elif step.action in _UPDATES:
-            writes.append((step, UPDATE, build_update(step)))
+            writes.append(PlannedWrite(step, UPDATE, build_update(step)))
     return writes
 
 
@@ -423,14 +423,14 @@ def is_lost_unless_saved(step: UndoStep) -> bool:
 
     That holds for deletions and for Secrets. Other steps go on with a warning.
     """
-    return step.action is UndoAction.DELETE or step.place.qualified_resource == "secrets"
+    return step.action is UndoAction.DELETE or step.place.is_secret
 
 
 def explain_error(error: KubectlError) -> StepNote:
     if error.is_rbac_denial:
-        return StepCause.FORBIDDEN.of(error.answer.splitlines()[-1])
+        return NoteReason.FORBIDDEN.of(error.answer.splitlines()[-1])
     # Without the object's name, all that one quota or policy denies have the same sentence.
-    return StepCause.ERROR.of(re.sub(r'^.*?" is forbidden: ', "", str(error)))
+    return NoteReason.ERROR.of(re.sub(r'^.*?" is forbidden: ', "", str(error)))
 
 
 def needs_recreation(step: UndoStep, error: KubectlError) -> bool:

@@ -37,7 +37,7 @@ def _may_have_approved_entry(request: RequestView, entry: HistoryEntry) -> bool:
     """
     target = request.target
     place = entry.place
-    approved_at = max((each.at for each in request.approvals if each.at), default=None)
+    approved_at = max((approval.at for approval in request.approvals if approval.at), default=None)
     return (
         entry.operation == UPDATE
         and entry.username == request.requester.username

@@ -122,8 +122,8 @@ def find_deletion_time(
 
     Without the target's history entry, the release of its volumes is the best evidence.
     """
-    own = (entry for entry in entries if entry.uid == record.target_uid)
-    recorded = [entry.at for entry in own if record.includes(entry)]
+    target_entries = (entry for entry in entries if entry.uid == record.target_uid)
+    recorded = [entry.at for entry in target_entries if record.includes(entry)]
     released = filter(None, (get_release_time(volumes.get(name)) for name in record.volume_names))
     # The latest entry counts, since earlier attempts were denied.
     return max(recorded, default=None) or max(released, default=None)
@@ -148,9 +148,9 @@ def format_volume_count_and_size(volumes: Sequence[RecordedVolume]) -> str:
     if not volumes:
         return "no volumes"
     count = format_count(len(volumes), "volume")
-    size = sum(parse_quantity_bytes(each.size) for each in volumes)
+    size = sum(parse_quantity_bytes(volume.size) for volume in volumes)
     return f"{count}, {format_size(size)}"
 
 
 def format_volume_lines(volumes: Sequence[RecordedVolume]) -> list[str]:
-    return [f"PVC {each.claim}, {each.size}" for each in volumes]
+    return [f"PVC {volume.claim}, {volume.size}" for volume in volumes]

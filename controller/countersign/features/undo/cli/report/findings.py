@@ -16,7 +16,7 @@ from countersign.features.undo.cli.plan.planner import Plan
 from countersign.features.undo.cli.select.selection import Selection, SelectionKind
 from countersign.features.undo.cli.verify.verdict import (
     NEED_CAUSES,
-    FindingCause,
+    FindingReason,
     UndoFinding,
     UndoVerdict,
 )
@@ -32,11 +32,11 @@ def print_findings(terminal: Terminal, findings: Sequence[UndoFinding]) -> None:
     Adjacent warnings with the same remedy are followed by it once. `print_next_steps` prints the
     remedies of failures, and those that end with a command to run again.
     """
-    steps = [finding for finding in findings if finding.cause is FindingCause.NOT_UNDONE]
-    others = [finding for finding in findings if finding.cause is not FindingCause.NOT_UNDONE]
+    not_undone = [finding for finding in findings if finding.reason is FindingReason.NOT_UNDONE]
+    others = [finding for finding in findings if finding.reason is not FindingReason.NOT_UNDONE]
     lines: list[str] = []
-    for cause, group in _group(steps, lambda finding: finding.description).items():
-        lines += _describe_steps(cause, group)
+    for reason, group in _group(not_undone, lambda finding: finding.description).items():
+        lines += _describe_steps(reason, group)
     for remedy, adjacent in groupby(others, lambda found: "" if found.is_next else found.remedy):
         descriptions = [finding.description for finding in adjacent]
         separator = "\n" if len(descriptions) > 1 else " "
@@ -47,7 +47,7 @@ def print_findings(terminal: Terminal, findings: Sequence[UndoFinding]) -> None:
 
 def print_who_can_do_more(terminal: Terminal, plan: Plan) -> None:
     """Says before the user confirms that an administrator could do more. The command comes last."""
-    remedies = (note.cause.remedy for step in plan.steps for note in step.obstacles)
+    remedies = (note.reason.remedy for step in plan.steps for note in step.obstacles)
     if any(map(needs_administrator, remedies)):
         line = (
             "A cluster administrator can undo what you may not, "
@@ -56,11 +56,13 @@ def print_who_can_do_more(terminal: Terminal, plan: Plan) -> None:
         terminal.print_line(style_yellow(line))
 
 
-def _describe_steps(cause: str, findings: Sequence[UndoFinding]) -> Iterator[str]:
+def _describe_steps(reason: str, findings: Sequence[UndoFinding]) -> Iterator[str]:
     if len(findings) == 1:
-        yield _add_detail(f"Cannot undo {findings[0].subject}, because {cause}", findings[0].detail)
+        yield _add_detail(
+            f"Cannot undo {findings[0].subject}, because {reason}", findings[0].detail
+        )
         return
-    yield f"Cannot undo {len(findings)} objects, each because {cause}:"
+    yield f"Cannot undo {len(findings)} objects, each because {reason}:"
     for detail, group in _group(findings, lambda finding: finding.detail).items():
         yield _add_detail(f"  {', '.join(sorted(finding.subject for finding in group))}", detail)
 
@@ -74,7 +76,7 @@ def print_forecast(terminal: Terminal, verdict: UndoVerdict) -> None:
     counts = {
         "to restore": verdict.restored,
         "to delete": verdict.deleted,
-        "that cannot be undone": len(verdict.select(FindingCause.NOT_UNDONE)),
+        "that cannot be undone": len(verdict.select(FindingReason.NOT_UNDONE)),
     }
     terminal.print_line(f"Dry run: {_sum_up(counts, verdict)}. Nothing was changed.")
 
@@ -83,7 +85,7 @@ def print_verdict(
     terminal: Terminal, selection: Selection, plan: Plan, verdict: UndoVerdict
 ) -> None:
     """Prints the line that sums up a real run, and says if the named deletion is restored."""
-    is_in_doubt = verdict.failures or verdict.select(FindingCause.NOT_COMPARED)
+    is_in_doubt = verdict.failures or verdict.select(FindingReason.NOT_COMPARED)
     is_anything_back = verdict.restored or verdict.unchanged
     if selection.kind is SelectionKind.DELETION and is_anything_back and not is_in_doubt:
         target = plan.names.describe(selection.records[0].target)
@@ -93,7 +95,7 @@ def print_verdict(
         "deleted": verdict.deleted,
         "already in their previous state": verdict.unchanged,
         "skipped": verdict.skipped,
-        "not undone": len(verdict.select(FindingCause.NOT_UNDONE)),
+        "not undone": len(verdict.select(FindingReason.NOT_UNDONE)),
     }
     heading = "Nothing was changed:"
     if verdict.restored or verdict.deleted:
@@ -108,22 +110,22 @@ def _sum_up(counts: dict[str, int], verdict: UndoVerdict) -> str:
     """Returns the counts as text, with a sentence about the failures that no count shows."""
     totals = ", ".join(f"{count} {what}" for what, count in counts.items() if count)
     totals = totals or "no object to restore"
-    causes = {finding.cause for finding in verdict.failures}
-    causes -= {FindingCause.NOT_UNDONE, FindingCause.STUCK, FindingCause.NO_SERVICE}
-    if causes.difference(NEED_CAUSES, [FindingCause.READ_FAILED, FindingCause.MAY_BE_MISSED]):
+    reasons = {finding.reason for finding in verdict.failures}
+    reasons -= {FindingReason.NOT_UNDONE, FindingReason.STUCK, FindingReason.NO_SERVICE}
+    if reasons.difference(NEED_CAUSES, [FindingReason.READ_FAILED, FindingReason.MAY_BE_MISSED]):
         return f"{totals}. Something stays lost (see above)"
-    if causes.intersection(NEED_CAUSES):
+    if reasons.intersection(NEED_CAUSES):
         return f"{totals}. The restored objects lack something that they need (see above)"
-    if FindingCause.MAY_BE_MISSED in causes:
+    if FindingReason.MAY_BE_MISSED in reasons:
         return f"{totals}. Something may be missing (see above)"
-    if causes:
+    if reasons:
         return f"{totals}. Something could not be checked (see above)"
     return totals
 
 
 def print_readiness(terminal: Terminal, verdict: UndoVerdict, timeout: timedelta) -> None:
     """Prints what `--wait` has added to a verdict that was printed before."""
-    unready = verdict.select(FindingCause.NOT_READY)
+    unready = verdict.select(FindingReason.NOT_READY)
     print_findings(terminal, unready)
     summary = f"Workloads ready: {verdict.awaited - len(unready)} of {verdict.awaited}"
     if not verdict.awaited:
@@ -137,14 +139,14 @@ def print_next_steps(
     terminal: Terminal, verdict: UndoVerdict, format_rerun: Callable[[Rerun], str]
 ) -> None:
     """Prints each remedy once: first what the user must do by hand, then the commands to rerun."""
-    steps = verdict.next_steps
-    has_several = len({finding.remedy for finding in steps}) > 1
+    findings = verdict.next_steps
+    has_several_remedies = len({finding.remedy for finding in findings}) > 1
     for rerun in (None, *Rerun):
-        own = [finding for finding in steps if finding.rerun is rerun]
-        for remedy, group in _group(own, lambda finding: finding.remedy).items():
+        with_this_rerun = [finding for finding in findings if finding.rerun is rerun]
+        for remedy, group in _group(with_this_rerun, lambda finding: finding.remedy).items():
             subjects = sorted({finding.subject for finding in group} - {""})
             heading = "Next"
-            if subjects and (has_several or not rerun):
+            if subjects and (has_several_remedies or not rerun):
                 heading = f"Next, for {format_truncated_list(subjects, _MAX_LISTED)}"
             terminal.print_line(style_yellow(f"{heading}: {remedy}"))
             if rerun:

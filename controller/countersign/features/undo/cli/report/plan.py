@@ -11,7 +11,7 @@ from datetime import datetime
 from typing import Final, NamedTuple
 
 from countersign.cli.console.terminal import Part, Terminal, style_bold, style_red, style_yellow
-from countersign.features.undo.cli.plan.notes import StepCause
+from countersign.features.undo.cli.plan.notes import NoteReason
 from countersign.features.undo.cli.plan.outages import Outages
 from countersign.features.undo.cli.plan.planner import Plan
 from countersign.features.undo.cli.plan.step import JoinReason, UndoAction, UndoStep
@@ -33,7 +33,7 @@ from countersign.kube.words import format_truncated_list
 from countersign.presentation.request_view import RequestView
 from countersign.presentation.text import format_count
 
-_ADDED: Final = {
+_JOIN_NOTES: Final = {
     JoinReason.IN_HELM_UPGRADE: "it is part of the same Helm upgrade",
     JoinReason.DISK_OF_OBJECT: "it has the data of a restored object",
     JoinReason.NAMESPACE_OF_DISK: "a restored PVC needs it",
@@ -145,14 +145,14 @@ def _is_plain_restore(step: UndoStep, plan: Plan) -> bool:
 def _count_by_namespace(items: Sequence[_Item]) -> Iterator[_Item]:
     """Yields one item for each namespace, such as `40 objects in shop`."""
     counts: Counter[str] = Counter()
-    direct = defaultdict(list)
+    deleted_directly = defaultdict(list)
     for item in items:
         if step := item.plain_restore:
             counts[step.place.effective_namespace] += 1
             if _find_direct_deleter(step):
-                direct[step.place.effective_namespace].append(item.name)
+                deleted_directly[step.place.effective_namespace].append(item.name)
     for namespace, count in counts.items():
-        names = format_truncated_list(direct[namespace], _MAX_LISTED)
+        names = format_truncated_list(deleted_directly[namespace], _MAX_LISTED)
         subject = f"{format_count(count, 'object')} in {namespace}"
         yield _Item(UndoAction.RESTORE.value, subject, names and f"deleted directly: {names}")
 
@@ -249,21 +249,21 @@ def _explain_step(step: UndoStep, selection: Selection, plan: Plan, details: Pla
     """Returns the text of the step's column NOTE."""
     notes = []
     for note in step.notes:
-        if note.cause is StepCause.FIELDS:
+        if note.reason is NoteReason.FIELDS:
             values = describe_values(step)
-            others = note.cause.of([name for name in step.fields if name not in values])
+            others = note.reason.of([name for name in step.fields if name not in values])
             notes += [*values.values(), others.describe(plan.names)]
             continue
-        hint = "" if note.cause.rerun else note.cause.remedy.removesuffix(".")
+        hint = "" if note.reason.rerun else note.reason.remedy.removesuffix(".")
         notes.append(f"{note.describe(plan.names)}. {hint}".removesuffix(". "))
     if step.question:  # Its details follow with the question itself.
         notes.append(step.question.summarize(plan.names))
-    notes.append(_ADDED.get(step.reason, ""))
+    notes.append(_JOIN_NOTES.get(step.reason, ""))
     is_contents = step.reason in (JoinReason.IN_RECORD, JoinReason.IN_CASCADE)
     if is_contents and (deleter := _find_separate_deleter(step, selection)):
         notes.append(f"{deleter} deleted it separately, at about the same time")
     overwrites = step.action in (UndoAction.REVERT, UndoAction.REPLACE)
-    if overwrites and step.place.qualified_resource == "secrets":
+    if overwrites and step.place.is_secret:
         notes.insert(0, "restores the Secret's previous value")
     if step.writes:
         notes.append(describe_role_binding(step.wanted))

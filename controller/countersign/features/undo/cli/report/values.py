@@ -38,7 +38,7 @@ def suggest_diffs(steps: Sequence[UndoStep]) -> str:
     names = []
     for step in steps:
         # `changes` would mask a Secret's values. Helm's revisions are left out too.
-        is_opaque = step.revision or step.place.qualified_resource == "secrets"
+        is_opaque = step.revision or step.place.is_secret
         if is_opaque or step.action is not UndoAction.REVERT:
             continue
         if set(step.fields) - describe_values(step).keys():
