@@ -182,7 +182,7 @@ def _create_namespaces(
             creations.append(planned[place])
         else:  # The plan has no copy of it, so it is created without labels and annotations.
             bare = {"apiVersion": "v1", "kind": "Namespace"}
-            creations.append(UndoStep(UndoAction.RESTORE, place, (), bare, {}))
+            creations.append(UndoStep(UndoAction.RESTORE, place, changes=(), wanted=bare, live={}))
     writer.apply(creations)
     live = {**live, **read_live_objects(context.cluster, missing)}
     for step in writer.drop_failed(creations):
@@ -220,14 +220,14 @@ def _find_approvals_to_revoke(
     """Returns the records whose approvals would let the requester delete the objects again."""
     written = {get_uid(step.live) for step in steps}
     touched = {*namespaces.values(), *written}
-    return [
-        each
-        for each in context.records
-        if each.kind is RecordKind.APPROVED
-        and each.target_uid in touched
-        # This user may have got an approval for a step of this undo, and is about to use it.
-        and not (each.target_uid in written and each.requester == journal.username)
-    ]
+    records = []
+    for record in context.records:
+        if record.kind is RecordKind.APPROVED and record.target_uid in touched:
+            # This user may have got an approval for a step of this undo, and is about to use it.
+            is_for_this_undo = record.target_uid in written and record.requester == journal.username
+            if not is_for_this_undo:
+                records.append(record)
+    return records
 
 
 def _wait_for_definitions(context: Context, steps: Sequence[UndoStep]) -> None:

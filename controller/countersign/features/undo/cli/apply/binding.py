@@ -118,7 +118,7 @@ def restore_claims(
     bind.
     """
     cluster = context.cluster
-    claims = list(filter(needs_old_volume, steps))
+    claims = [step for step in steps if needs_old_volume(step)]
     writer.apply([step for step in steps if not needs_old_volume(step)])
     if not claims:
         return
@@ -130,7 +130,7 @@ def restore_claims(
     writer.apply([claim for claim in claims if claim.action is not UndoAction.BIND])
     _wait_for_operator(
         context,
-        lambda: all(map(_is_bound_or_deleted, read_claims().values())),
+        lambda: all(_is_bound_or_deleted(claim) for claim in read_claims().values()),
         "all PVCs are bound to their original volumes",
     )
     live = read_claims()
@@ -151,16 +151,22 @@ def _free_old_volumes(
 
     def list_held_volumes() -> list[JsonObject]:
         """Returns the old volumes whose claimRef still points to a deleted PVC."""
-        found = read_volumes(cluster, (get_volume_name(each.wanted) for each in claims)).values()
+        volumes = read_volumes(cluster, (get_volume_name(claim.wanted) for claim in claims))
         live = read_live_objects(cluster, (claim.place for claim in claims))
-        free = {"", *map(get_uid, select_present(live).values())}
-        return [each for each in found if get_string(each, "spec", "claimRef", "uid") not in free]
+        live_uids = {get_uid(claim) for claim in select_present(live).values()}
+        held = []
+        for volume in volumes.values():
+            claim_uid = get_string(volume, "spec", "claimRef", "uid")
+            if claim_uid and claim_uid not in live_uids:
+                held.append(volume)
+        return held
 
     wait = partial(_wait_for_operator, context)
     # The operator would mistake a volume that is still Bound for one that is already restored.
     wait(lambda: not any(map(is_bound, list_held_volumes())), "Kubernetes has released the volumes")
-    records = (find_retaining_record(context.records, each) for each in claims)
-    for record in {each.name: each for each in records if each}.values():
+    records = (find_retaining_record(context.records, claim) for claim in claims)
+    records_by_name = {record.name: record for record in records if record}
+    for record in records_by_name.values():
         request_volumes(cluster, record, namespaces)
     wait(lambda: not list_held_volumes(), "the operator has made the volumes available")
 

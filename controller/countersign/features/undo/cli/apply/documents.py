@@ -36,7 +36,8 @@ def is_created_paused(step: UndoStep) -> bool:
 
 
 def _list_temporary_annotations(step: UndoStep) -> list[str]:
-    return [row.annotation for row in find_add_ons(step.place, step.wanted) if row.annotation]
+    add_ons = find_add_ons(step.place, step.wanted)
+    return [add_on.annotation for add_on in add_ons if add_on.annotation]
 
 
 def build_creation(step: UndoStep, owners: Sequence[JsonObject]) -> Json:
@@ -101,9 +102,8 @@ def hand_over(step: UndoStep, live: Json) -> None:
     """
     metadata = live["metadata"]
     earlier = [get_list(change.body, "managedFields") for change in step.changes]
-    managers = restore_field_managers(
-        get_list(metadata, "managedFields"), earlier, UNDO_FIELD_MANAGER
-    )
+    current = get_list(metadata, "managedFields")
+    managers = restore_field_managers(current, earlier, UNDO_FIELD_MANAGER)
     if step.recreates:
         old = get_list(step.wanted, "metadata", "managedFields")
         managers += [manager for manager in old if get_string(manager, "subresource") != "status"]

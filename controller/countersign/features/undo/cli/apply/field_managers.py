@@ -8,16 +8,25 @@ from collections.abc import Iterator, Sequence
 
 from countersign.kube.document import Json, JsonObject, get_mapping, get_string
 
+_FieldPath = tuple[str, ...]
 
-def _list_managed_field_paths(
-    tree: JsonObject, path: tuple[str, ...] = ()
-) -> Iterator[tuple[str, ...]]:
+
+def _list_paths(tree: JsonObject, path: _FieldPath = ()) -> Iterator[_FieldPath]:
     """Yields the path of each field in a `fieldsV1` tree, where the key "." means its parent."""
     for key, below in tree.items():
         if below:
-            yield from _list_managed_field_paths(below, (*path, key))
+            yield from _list_paths(below, (*path, key))
         else:
             yield path if key == "." else (*path, key)
+
+
+def _build_tree(paths: set[_FieldPath]) -> Json:
+    tree: Json = {}
+    for path in paths:
+        node = tree
+        for key in (*path, "."):
+            node = node.setdefault(key, {})
+    return tree
 
 
 def get_field_manager_key(manager: JsonObject) -> tuple[str, ...]:
@@ -34,34 +43,23 @@ def restore_field_managers(
     Each field of that manager goes to its owners in the first snapshot of `earlier_managed_fields`
     that has the field.
     """
-    managers = {
-        get_field_manager_key(each): each
-        for each in current_managed_fields
-        if get_string(each, "manager") != our_manager
-    }
-    free = {
-        path
-        for each in current_managed_fields
-        if get_string(each, "manager") == our_manager
-        for path in _list_managed_field_paths(get_mapping(each, "fieldsV1"))
-    }
+    managers = {}
+    our_paths: set[_FieldPath] = set()
+    for manager in current_managed_fields:
+        if get_string(manager, "manager") == our_manager:
+            our_paths.update(_list_paths(get_mapping(manager, "fieldsV1")))
+        else:
+            managers[get_field_manager_key(manager)] = manager
     for snapshot in earlier_managed_fields:
-        taken: set[tuple[str, ...]] = set()
-        for old in (each for each in snapshot if get_string(each, "manager") != our_manager):
-            if paths := free.intersection(_list_managed_field_paths(get_mapping(old, "fieldsV1"))):
-                taken |= paths
-                tree: Json = {}
-                for path in paths.union(
-                    _list_managed_field_paths(
-                        get_mapping(managers.get(get_field_manager_key(old)), "fieldsV1")
-                    )
-                ):
-                    node = tree
-                    for step in (*path, "."):
-                        node = node.setdefault(step, {})
-                managers[get_field_manager_key(old)] = {
-                    **managers.get(get_field_manager_key(old), old),
-                    "fieldsV1": tree,
-                }
-        free -= taken
+        given_back: set[_FieldPath] = set()
+        for old_manager in snapshot:
+            if get_string(old_manager, "manager") == our_manager:
+                continue
+            if paths := our_paths.intersection(_list_paths(get_mapping(old_manager, "fieldsV1"))):
+                given_back |= paths
+                key = get_field_manager_key(old_manager)
+                current_paths = _list_paths(get_mapping(managers.get(key), "fieldsV1"))
+                tree = _build_tree(paths.union(current_paths))
+                managers[key] = {**managers.get(key, old_manager), "fieldsV1": tree}
+        our_paths -= given_back
     return list(managers.values())

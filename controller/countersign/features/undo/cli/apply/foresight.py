@@ -47,8 +47,10 @@ class FeasiblePlan(NamedTuple):
 def skip_infeasible_steps(context: Context, selection: Selection, plan: Plan) -> FeasiblePlan:
     """Skips the steps that the user may not take, and those that depend on a skipped step."""
     required = _list_requirements(context, selection, plan)
-    needed = {permission for own in required.values() for permission, _ in own}
-    needed.update(map(_permission_to_annotate, plan.records))
+    needed: set[Permission] = set()
+    for requirements in required.values():
+        needed.update(requirement.permission for requirement in requirements)
+    needed.update(_permission_to_annotate(record) for record in plan.records)
     saving = Permission("create", "", "configmaps", context.reader.store.namespace)
     if plan.has_work:
         needed.add(saving)
@@ -62,7 +64,7 @@ def skip_infeasible_steps(context: Context, selection: Selection, plan: Plan) ->
             obstacles[place] = notes[0]
     steps = _skip_dependents(_skip_denied(plan.steps, obstacles))
     records = [record for record in plan.records if _keeps_record(record, plan, steps, denied)]
-    return FeasiblePlan(plan._replace(steps=steps, records=records), saving not in denied)
+    return FeasiblePlan(plan._replace(steps=steps, records=records), may_save=saving not in denied)
 
 
 def _list_requirements(
@@ -79,7 +81,7 @@ def _list_requirements(
             obstacle = NoteReason.MAY_NOT_REPLACE.of()
             requirements.append(_Requirement(build_permission("delete", step.place), obstacle))
         elif step.writes or is_recreated:
-            requirements += map(_require_revoking, approvals.get(step.place, ()))
+            requirements += [_require_revoking(record) for record in approvals.get(step.place, ())]
             requirements += _require_writing(context, step, is_recreated=is_recreated)
             requirements += _require_saving(context, step, is_recreated=is_recreated)
         required[step.place] = requirements
@@ -107,10 +109,9 @@ def _find_approvals(
         records = [record for record in approved if _is_part_of(step, record)]
         if selection.kind is SelectionKind.DELETION:  # The other steps only serve that deletion.
             records = list(approved)
-        for uid in filter(
-            None, (get_uid(step.live), namespaces.get(step.place.effective_namespace))
-        ):
-            records += usable.get(uid, ())
+        for uid in (get_uid(step.live), namespaces.get(step.place.effective_namespace)):
+            if uid:
+                records += usable.get(uid, ())
         approvals[step.place] = records
     return approvals
 
@@ -212,4 +213,5 @@ def _keeps_record(
         return is_open and not any(step.obstacles for step in steps)
     had_writes = any(step.writes and _is_part_of(step, record) for step in plan.steps)
     has_writes = any(step.writes and _is_part_of(step, record) for step in steps)
-    return has_writes or not (denied and had_writes)
+    has_lost_all_writes = had_writes and not has_writes
+    return not (denied and has_lost_all_writes)

@@ -62,6 +62,17 @@ class PlannedWrite(NamedTuple):
     new_object: JsonObject
 
 
+class _Draft(NamedTuple):
+    entry: HistoryEntry
+    step: UndoStep
+    compressed_body: bytes
+
+
+class _FinishedChange(NamedTuple):
+    entry_name: str
+    open_fields: list[str]
+
+
 class UndoJournal:
     """Writes the history entries of one run of `undo`, and labels each with the run's `name`."""
 
@@ -113,56 +124,59 @@ class UndoJournal:
     def _record_writes(self, writes: Sequence[PlannedWrite]) -> set[ObjectLocation]:
         if not self._store.is_on:
             return {write.step.place for write in writes}
-        entries = []
-        failed = set()
-        for step, operation, new in writes:
-            if alteration := get_alteration(step.live):
-                failed.add(step.place)
+        drafts = []
+        unsaved = set()
+        for step, operation, new_object in writes:
+            if alteration := get_alteration(step.live):  # Decoding has changed the object.
+                unsaved.add(step.place)
                 self.fault = alteration
-            elif body := build_history_entry_body(operation, step.place, step.live, new):
+            elif body := build_history_entry_body(operation, step.place, step.live, new_object):
                 packed = compress_body(body)
                 if len(packed) > MAX_BODY_BYTES:
-                    failed.add(step.place)
+                    unsaved.add(step.place)
                     self.fault = "it is too large for the history"
                     continue
-                entry = self._build_history_entry(
-                    step.place, operation, [step], len(packed)
-                )._replace(
-                    uid=get_uid(step.live or new),
+                entry = self._build_history_entry(step.place, operation, [step], len(packed))
+                entry = entry._replace(
+                    uid=get_uid(step.live or new_object),
                     username=self.username,
                     based_on=get_string(step.live, "metadata", "resourceVersion"),
                     sealed=must_store_history_in_secret(step.place),
                 )
-                entries.append((entry, step, packed))
-        made = self._create_objects(
-            "configmaps", [self._build_entry_config_map(*each) for each in entries]
-        )
-        bodies = self._create_objects(
-            "secrets",
-            [
-                self._build_entry_secret(made[entry.name], step, packed)
-                for entry, step, packed in entries
-                if entry.sealed and entry.name in made
-            ],
-        )
-        self.has_saved |= bool(made)
-        return failed | {
-            each.place
-            for each, _, _ in entries
-            if each.name not in (bodies if each.sealed else made)
-        }
+                drafts.append(_Draft(entry, step, packed))
+        return unsaved | self._store_drafts(drafts)
+
+    def _store_drafts(self, drafts: Sequence[_Draft]) -> set[ObjectLocation]:
+        """Creates the ConfigMaps and then the Secrets. Returns the objects that are not saved."""
+        config_maps = [self._build_entry_config_map(*draft) for draft in drafts]
+        stored_headers = self._create_objects("configmaps", config_maps)
+        bodies = []
+        for entry, step, packed in drafts:
+            if entry.sealed and entry.name in stored_headers:
+                bodies.append(self._build_entry_secret(stored_headers[entry.name], step, packed))
+        stored_bodies = self._create_objects("secrets", bodies)
+        if stored_headers:
+            self.has_saved = True
+        unsaved = set()
+        for entry, _, _ in drafts:
+            stored = stored_bodies if entry.sealed else stored_headers
+            if entry.name not in stored:
+                unsaved.add(entry.place)
+        return unsaved
 
     def mark_undone(self, steps: Sequence[UndoStep]) -> bool:
         """Marks the finished changes of verified steps as undone. Returns False on failure."""
-        finished = [mark for step in steps for mark in _list_finished_changes(step)]
-        finished += [(name, []) for name in self._list_deletions_of_bound_claims(steps)]
-        done = {name: left for name, left in finished if not self._is_marked(name, left)}
-        if not (done and self._store.is_on):
+        finished: list[_FinishedChange] = []
+        for step in steps:
+            finished += _list_finished_changes(step)
+        for name in self._list_deletions_of_bound_claims(steps):
+            finished.append(_FinishedChange(name, open_fields=[]))
+        unmarked = {name: fields for name, fields in finished if not self._is_marked(name, fields)}
+        if not (unmarked and self._store.is_on):
             return True
-        packed = compress_body({"undone": done})
-        entry = self._build_history_entry(
-            ObjectLocation("", "v1", "configmaps", "", self.name), UPDATE, steps, len(packed)
-        )
+        packed = compress_body({"undone": unmarked})
+        place = ObjectLocation("", "v1", "configmaps", namespace="", name=self.name)
+        entry = self._build_history_entry(place, UPDATE, steps, len(packed))
         config_map = self._build_entry_config_map(entry, steps[0], packed)
         config_map["metadata"]["labels"][LABEL_FINISHED] = "true"
         return bool(self._create_objects("configmaps", [config_map]))
@@ -172,12 +186,11 @@ class UndoJournal:
 
         If the PVC's copy came from its volume, its step lacks that entry. The volume links the two.
         """
-        volumes = {
-            step.place: get_volume_name(step.wanted)
-            for step in steps
-            if step.action is UndoAction.NOTHING
-            and any(change.is_from_operator for change in step.changes)
-        }
+        volumes = {}
+        for step in steps:
+            is_from_operator = any(change.is_from_operator for change in step.changes)
+            if step.action is UndoAction.NOTHING and is_from_operator:
+                volumes[step.place] = get_volume_name(step.wanted)
         for name, stored in self._stored.items():
             if volume := volumes.get(stored.entry.place):
                 deleted = get_mapping(decompress_body(stored.packed_body), "object")
@@ -189,13 +202,16 @@ class UndoJournal:
         return entry_name in self._undone and set(self._undone[entry_name]) <= set(open_fields)
 
     def _build_history_entry(
-        self, location: ObjectLocation, operation: str, undo_steps: Sequence[UndoStep], size: int
+        self, place: ObjectLocation, operation: str, undo_steps: Sequence[UndoStep], size: int
     ) -> HistoryEntry:
         """Returns a header that is kept as long as the steps' entries were, and at least a day."""
         now = SystemClock().now()
-        spans = (each.entry.until - each.entry.at for step in undo_steps for each in step.changes)
-        until = now + max([_MIN_RETENTION, *spans])
-        return HistoryEntry(generate_entry_name(), now, until, operation, location, size=size)
+        retentions = [_MIN_RETENTION]
+        for step in undo_steps:
+            retentions += [change.entry.until - change.entry.at for change in step.changes]
+        until = now + max(retentions)
+        name = generate_entry_name()
+        return HistoryEntry(name, at=now, until=until, operation=operation, place=place, size=size)
 
     def _build_entry_config_map(
         self, entry: HistoryEntry, step: UndoStep, compressed_body: bytes
@@ -210,12 +226,10 @@ class UndoJournal:
     def _build_entry_secret(
         self, entry_config_map: JsonObject, step: UndoStep, compressed_body: bytes
     ) -> Json:
-        is_helm = get_string(step.live, "metadata", "labels", "owner") == HELM_LABELS["owner"]
-        return build_secret_for_entry_body(
-            entry_config_map,
-            compressed_body,
-            {LABEL_RUN: self.name, **(HELM_LABELS if is_helm else {})},
-        )
+        labels = {LABEL_RUN: self.name}
+        if get_string(step.live, "metadata", "labels", "owner") == HELM_LABELS["owner"]:
+            labels.update(HELM_LABELS)
+        return build_secret_for_entry_body(entry_config_map, compressed_body, labels)
 
     def _create_objects(self, resource: str, documents: Sequence[Json]) -> Mapping[str, JsonObject]:
         """Creates the objects, and returns those that exist afterwards, by name."""
@@ -223,31 +237,27 @@ class UndoJournal:
             self.fault = _DENIED
             return {}
         path = f"{self._store.root}/{resource}"
-        made = run_concurrently(*(partial(self._create_object, path, each) for each in documents))
-        return {get_name(document): document for document in made if document}
+        calls = [partial(self._create_object, path, document) for document in documents]
+        created = run_concurrently(*calls)
+        return {get_name(document): document for document in created if document}
 
     def _create_object(self, path: str, document: JsonObject) -> JsonObject | None:
         """Returns the created object. If the request fails, sets `fault` and returns None."""
         try:
             try:
-                return get_mapping(
-                    self._cluster.send_raw_request("create", path + self._query, document)
-                )
+                created = self._cluster.send_raw_request("create", path + self._query, document)
             except KubectlError as error:
                 if not error.is_conflict:
                     raise
-            # Its name is random, so this is our own request, which was repeated.
-            return get_mapping(
-                self._cluster.send_raw_request("get", f"{path}/{get_name(document)}")
-            )
+                # Its name is random, so this is our own request, which was repeated.
+                created = self._cluster.send_raw_request("get", f"{path}/{get_name(document)}")
         except KubectlError as error:
-            self.fault = "the write to the history failed"
-            if error.is_forbidden:
-                self.fault = _DENIED
+            self.fault = _DENIED if error.is_forbidden else "the write to the history failed"
             return None
+        return get_mapping(created)
 
 
-def _list_finished_changes(step: UndoStep) -> Iterator[tuple[str, list[str]]]:
+def _list_finished_changes(step: UndoStep) -> Iterator[_FinishedChange]:
     """Yields each change that needs no further undo, with its fields that could not be reverted."""
     has_only_conflicts = step.action is UndoAction.STAYS and step.open_fields
     if not (step.action is UndoAction.NOTHING or has_only_conflicts):
@@ -256,4 +266,4 @@ def _list_finished_changes(step: UndoStep) -> Iterator[tuple[str, list[str]]]:
         names = map(format_field_path, list_unreverted_fields(change))
         open_fields = [name for name in names if name in step.open_fields]
         if change.entry.uid:
-            yield change.entry.name, open_fields
+            yield _FinishedChange(change.entry.name, open_fields)

@@ -125,7 +125,8 @@ def find_missing_prerequisite(step: UndoStep, failed: Sequence[UndoStep]) -> Ste
     # 4.
     uids = step.old_uids
     for other in not_restored:
-        if other.part_of & uids and (not other.live or is_terminating(other.live)):
+        is_part = bool(other.part_of & uids)
+        if is_part and (not other.live or is_terminating(other.live)):
             return NoteReason.NO_PART.of(other.place)
     return None
 

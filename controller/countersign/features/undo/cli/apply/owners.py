@@ -33,7 +33,10 @@ class Owners:
         self._live_at_start = {step.place: step.live for step in steps}
         self._current = dict(self._live_at_start)
         # An owner counts even if an earlier run has restored it.
-        self._places = {uid: step.place for step in steps for uid in step.old_uids}
+        self._places: dict[str, ObjectLocation] = {}
+        for step in steps:
+            for uid in step.old_uids:
+                self._places[uid] = step.place
         self._namesakes: dict[tuple[str, str, str], JsonObject] = {}
 
     def remember(self, place: ObjectLocation, document: JsonObject) -> None:
@@ -77,7 +80,8 @@ class Owners:
 
     def _read_namesake(self, namespace: str, reference: JsonObject) -> JsonObject:
         """Returns the live object that the reference names, or {} if it is absent or forbidden."""
-        key = (namespace, *identify_owner(reference))
+        kind, name = identify_owner(reference)
+        key = (namespace, kind, name)
         if key not in self._namesakes:
             try:
                 self._namesakes[key] = read_owner(self._context.cluster, namespace, reference)
@@ -86,7 +90,7 @@ class Owners:
                     raise
                 self._namesakes[key] = {}
                 warning = (
-                    f"Warning: the owner {key[1]} {key[2]} cannot be read, "
+                    f"Warning: the owner {kind} {name} cannot be read, "
                     f"so its objects are restored without it: {error}"
                 )
                 self._context.terminal.print_line(style_yellow(warning))

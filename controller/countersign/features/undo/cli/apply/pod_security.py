@@ -28,7 +28,7 @@ def explain_denied_pods(cluster: KubectlClient, step: UndoStep) -> StepNote | No
     is_revert = step.action is UndoAction.REVERT
     if is_revert and template == get_mapping(step.live, "spec", "template"):
         return None
-    pods = ObjectLocation("", "v1", "pods", step.place.namespace, "")
+    pods = ObjectLocation("", "v1", "pods", namespace=step.place.namespace, name="")
     try:
         write_object(cluster, "create", pods, _build_pod(step), dry_run=True)
     except KubectlError as error:
@@ -44,7 +44,7 @@ def explain_denied_pods(cluster: KubectlClient, step: UndoStep) -> StepNote | No
 def _build_pod(step: UndoStep) -> Json:
     """Returns a pod from the wanted template, with a volume for each volumeClaimTemplate."""
     template: Json = copy_json(dict(get_mapping(step.wanted, "spec", "template")))
-    claims = list(map(get_name, get_list(step.wanted, "spec", "volumeClaimTemplates")))
+    claims = [get_name(claim) for claim in get_list(step.wanted, "spec", "volumeClaimTemplates")]
     spec = template.get("spec", {})
     volumes = [
         volume for volume in get_list(spec, "volumes") if get_string(volume, "name") not in claims

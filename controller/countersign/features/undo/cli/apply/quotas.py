@@ -51,7 +51,7 @@ def _measure(live: JsonObject, resource: str) -> float:
     if name == "requests.storage":
         return parse_quantity_bytes(get_string(live, "spec", "resources", "requests", "storage"))
     if name == "services.nodeports":
-        return sum("nodePort" in port for port in get_list(live, "spec", "ports"))
+        return len([port for port in get_list(live, "spec", "ports") if "nodePort" in port])
     if name == "services.loadbalancers":
         return 0  # A Service with a load balancer is never deleted for a replacement.
     return 1

@@ -144,10 +144,8 @@ class Replacements:
                 if get_uid(live) != get_uid(step.live):
                     raise
                 step = step._replace(live=live)
-                if (
-                    self._journal.record_writes([PlannedWrite(step, DELETE, {})])
-                    and not self._accepts_loss
-                ):
+                unsaved = self._journal.record_writes([PlannedWrite(step, DELETE, {})])
+                if unsaved and not self._accepts_loss:
                     raise
         self._owners.remember(step.place, {})
         self.missing[step.place] = step.take(UndoAction.RESTORE)

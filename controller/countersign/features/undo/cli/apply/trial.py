@@ -107,7 +107,7 @@ class _Trial:
         """Fails each step that must save its live object in the history, and could not."""
         if self._context.options.accept_loss:
             return
-        to_save = list(filter(is_lost_unless_saved, steps))
+        to_save = [step for step in steps if is_lost_unless_saved(step)]
         unsaved = self._journal.record_writes(list_overwrites(to_save))
         for step in to_save:
             if step.place in unsaved:

@@ -73,11 +73,8 @@ def _may_webhook_need(step: UndoStep, backend_namespaces: set[str]) -> bool:
     stage = find_stage(step)
     if stage in (Stage.CUSTOM_RESOURCES, Stage.HELM_REVISIONS):
         return False
-    return (
-        stage is Stage.CLAIMS
-        or not step.place.namespace
-        or step.place.namespace in backend_namespaces
-    )
+    namespace = step.place.namespace
+    return stage is Stage.CLAIMS or not namespace or namespace in backend_namespaces
 
 
 def _intercepts(callback: Callback, step: UndoStep) -> bool:
@@ -143,10 +140,8 @@ def _list_selected_workloads(
     selector = get_string_map(service, "spec", "selector")
     selected = set()
     for step in steps:
-        if (
-            step.place.namespace != place.namespace
-            or step.place.qualified_resource not in WORKLOADS
-        ):
+        is_workload = step.place.qualified_resource in WORKLOADS
+        if not is_workload or step.place.namespace != place.namespace:
             continue
         labels = get_string_map(step.wanted or step.live, "spec", "template", "metadata", "labels")
         if selector and (step.has_read_failed or selector.items() <= labels.items()):
@@ -170,9 +165,8 @@ def wait_for_answers(
 
     def do_all_answer() -> bool:
         for service, step in list(probes.items()):
-            if not lacks_ready_endpoint(context.cluster, service) and _is_answered(
-                context.cluster, step
-            ):
+            is_ready = not lacks_ready_endpoint(context.cluster, service)
+            if is_ready and _is_answered(context.cluster, step):
                 del probes[service]
         return not probes
 

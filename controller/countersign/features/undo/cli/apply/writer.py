@@ -45,12 +45,7 @@ from countersign.features.undo.cli.read.blockers import explain_blocked_deletion
 from countersign.features.undo.cli.read.dependents import LiveOwnership
 from countersign.features.undo.cli.read.live import get_object_or_empty, try_reading_live_objects
 from countersign.features.undo.cli.read.presence import Absent, Present, is_server_error
-from countersign.features.undo.history.entry import (
-    CREATE,
-    DELETE,
-    UPDATE,
-    ObjectLocation,
-)
+from countersign.features.undo.history.entry import CREATE, DELETE, UPDATE, ObjectLocation
 from countersign.features.undo.history.kinds import is_custom_resource_group
 from countersign.features.undo.history.validation import MALFORMED_DATA_ERRORS
 from countersign.kube.document import (
@@ -88,7 +83,7 @@ class Writer:
         self._owners = Owners(context, steps)
         self._written: dict[ObjectLocation, tuple[UndoStep, JsonObject]] = {}
         self._has_recorded_creations = False
-        self._total = sum(step.writes for step in steps)
+        self._total = len([step for step in steps if step.writes])
         self._progress = count(1)
         self.replacements = Replacements(context, journal, self._owners)
         self.failed: dict[ObjectLocation, UndoStep] = {}
@@ -210,7 +205,9 @@ class Writer:
     def _save(self, steps: Sequence[UndoStep]) -> list[UndoStep]:
         """Records what the steps will overwrite or delete, and returns those that may proceed."""
         unsaved = self._journal.record_writes(list_overwrites(steps))
-        for step in (each for each in steps if each.place in unsaved):
+        for step in steps:
+            if step.place not in unsaved:
+                continue
             if is_lost_unless_saved(step) and not self._options.accept_loss:
                 self.fail(step, NoteReason.NOT_SAVED.of(self._journal.fault))
             elif self._journal.may_write:  # Otherwise the user was warned with the plan.
@@ -371,7 +368,7 @@ class Writer:
         try:
             if step.recreates and not get_owner_uids(written):
                 owners = self._owners.build_references(step)
-                if not owners and self.failed.keys() & self._owners.list_places(step):
+                if not owners and self._has_failed_owner(step):
                     return
             if owners:
                 written = edit_object(
@@ -394,6 +391,9 @@ class Writer:
                     "If server-side apply reports a conflict, run the same command again."
                 )
                 self._terminal.print_line(style_yellow(warning), f" {error}")
+
+    def _has_failed_owner(self, step: UndoStep) -> bool:
+        return any(place in self.failed for place in self._owners.list_places(step))
 
     def _was_deleted(self, place: ObjectLocation, written: JsonObject) -> bool:
         """Whether a live read shows that the written object is gone. An error 404 does not."""

@@ -22,7 +22,7 @@ def describe_who_approved_changes(
 ) -> str:
     """Returns a note on who approved these changes of one object, or "" if nobody is known."""
     for record in deletion_records:
-        if record.signers and any(map(record.includes, history_entries)):
+        if record.signers and any(record.includes(entry) for entry in history_entries):
             return f"{', '.join(record.signers)} approved its deletion"
     for request in change_requests:
         if any(_may_have_approved_entry(request, entry) for entry in history_entries):
@@ -37,12 +37,11 @@ def _may_have_approved_entry(request: RequestView, entry: HistoryEntry) -> bool:
     """
     target = request.target
     place = entry.place
-    approved_at = max((approval.at for approval in request.approvals if approval.at), default=None)
-    return (
-        entry.operation == UPDATE
-        and entry.username == request.requester.username
-        and (target.kind, target.namespace, target.name)
-        == (place.qualified_resource, place.namespace, place.name)
-        and approved_at is not None
-        and approved_at <= entry.at <= approved_at + _EXECUTED_WITHIN
-    )
+    approval_times = [approval.at for approval in request.approvals if approval.at]
+    is_their_update = entry.operation == UPDATE and entry.username == request.requester.username
+    has_same_name = target.namespace == place.namespace and target.name == place.name
+    is_target = has_same_name and target.kind == place.qualified_resource
+    if not (approval_times and is_their_update and is_target):
+        return False
+    approved_at = max(approval_times)
+    return approved_at <= entry.at <= approved_at + _EXECUTED_WITHIN

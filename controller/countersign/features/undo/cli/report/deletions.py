@@ -124,9 +124,10 @@ def find_deletion_time(
     """
     target_entries = (entry for entry in entries if entry.uid == record.target_uid)
     recorded = [entry.at for entry in target_entries if record.includes(entry)]
-    released = filter(None, (get_release_time(volumes.get(name)) for name in record.volume_names))
-    # The latest entry counts, since earlier attempts were denied.
-    return max(recorded, default=None) or max(released, default=None)
+    if recorded:
+        return max(recorded)  # The latest entry counts, since earlier attempts were denied.
+    release_times = [get_release_time(volumes.get(name)) for name in record.volume_names]
+    return max((time for time in release_times if time), default=None)
 
 
 def describe_time_since_deletion(

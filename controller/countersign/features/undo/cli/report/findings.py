@@ -37,7 +37,7 @@ def print_findings(terminal: Terminal, findings: Sequence[UndoFinding]) -> None:
     lines: list[str] = []
     for reason, group in _group(not_undone, lambda finding: finding.description).items():
         lines += _describe_steps(reason, group)
-    for remedy, adjacent in groupby(others, lambda found: "" if found.is_next else found.remedy):
+    for remedy, adjacent in groupby(others, _get_inline_remedy):
         descriptions = [finding.description for finding in adjacent]
         separator = "\n" if len(descriptions) > 1 else " "
         lines.append(separator.join(filter(None, [*descriptions, remedy])))
@@ -45,10 +45,16 @@ def print_findings(terminal: Terminal, findings: Sequence[UndoFinding]) -> None:
         terminal.print_line(style_yellow(line))
 
 
+def _get_inline_remedy(finding: UndoFinding) -> str:
+    return "" if finding.is_next else finding.remedy
+
+
 def print_who_can_do_more(terminal: Terminal, plan: Plan) -> None:
     """Says before the user confirms that an administrator could do more. The command comes last."""
-    remedies = (note.reason.remedy for step in plan.steps for note in step.obstacles)
-    if any(map(needs_administrator, remedies)):
+    remedies = []
+    for step in plan.steps:
+        remedies += [note.reason.remedy for note in step.obstacles]
+    if any(needs_administrator(remedy) for remedy in remedies):
         line = (
             "A cluster administrator can undo what you may not, "
             "also after you have undone the rest."
@@ -58,13 +64,13 @@ def print_who_can_do_more(terminal: Terminal, plan: Plan) -> None:
 
 def _describe_steps(reason: str, findings: Sequence[UndoFinding]) -> Iterator[str]:
     if len(findings) == 1:
-        yield _add_detail(
-            f"Cannot undo {findings[0].subject}, because {reason}", findings[0].detail
-        )
+        [finding] = findings
+        yield _add_detail(f"Cannot undo {finding.subject}, because {reason}", finding.detail)
         return
     yield f"Cannot undo {len(findings)} objects, each because {reason}:"
     for detail, group in _group(findings, lambda finding: finding.detail).items():
-        yield _add_detail(f"  {', '.join(sorted(finding.subject for finding in group))}", detail)
+        subjects = ", ".join(sorted(finding.subject for finding in group))
+        yield _add_detail(f"  {subjects}", detail)
 
 
 def _add_detail(line: str, detail: str) -> str:

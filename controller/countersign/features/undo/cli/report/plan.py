@@ -85,14 +85,7 @@ def print_plan(terminal: Terminal, selection: Selection, plan: Plan, details: Pl
         summary = _summarize(selection, plan, details)
         terminal.print_titled_rows([*summary, ("Notes", list(_group_notes(items)))])
     elif items:
-        is_long = len(items) > _MAX_ROWS and not details.is_dry_run
-        counted = [item for item in items if is_long and item.plain_restore]
-        listed = [item for item in items if not (is_long and item.plain_restore)]
-        rows = _build_rows([*_count_by_namespace(counted), *listed])
-        terminal.print_table(("PLAN", "OBJECT", "NOTE"), list(rows))
-        if counted:
-            terminal.print_titled_rows([("Notes", list(_group_notes(counted, _MAX_LISTED)))])
-            terminal.print_line("To list every object, add --dry-run.")
+        _print_table(terminal, items, is_dry_run=details.is_dry_run)
     if suggestion := suggest_diffs(plan.steps):
         terminal.print_line(suggestion)
     if plan.has_work and any(cause.always for cause in selection.causes):
@@ -101,6 +94,17 @@ def print_plan(terminal: Terminal, selection: Selection, plan: Plan, details: Pl
             "revert the commit first, or it prunes them again."
         )
         terminal.print_line(style_yellow(warning))
+
+
+def _print_table(terminal: Terminal, items: Sequence[_Item], *, is_dry_run: bool) -> None:
+    is_long = len(items) > _MAX_ROWS and not is_dry_run
+    counted = [item for item in items if is_long and item.plain_restore]
+    listed = [item for item in items if not (is_long and item.plain_restore)]
+    rows = _build_rows([*_count_by_namespace(counted), *listed])
+    terminal.print_table(("PLAN", "OBJECT", "NOTE"), list(rows))
+    if counted:
+        terminal.print_titled_rows([("Notes", list(_group_notes(counted, _MAX_LISTED)))])
+        terminal.print_line("To list every object, add --dry-run.")
 
 
 def _list_items(selection: Selection, plan: Plan, details: PlanDetails) -> Iterator[_Item]:
@@ -154,7 +158,8 @@ def _count_by_namespace(items: Sequence[_Item]) -> Iterator[_Item]:
     for namespace, count in counts.items():
         names = format_truncated_list(deleted_directly[namespace], _MAX_LISTED)
         subject = f"{format_count(count, 'object')} in {namespace}"
-        yield _Item(UndoAction.RESTORE.value, subject, names and f"deleted directly: {names}")
+        note = f"deleted directly: {names}" if names else ""
+        yield _Item(UndoAction.RESTORE.value, subject, note)
 
 
 def _build_rows(items: Sequence[_Item]) -> Iterator[Sequence[Part]]:
@@ -189,13 +194,14 @@ def _summarize(selection: Selection, plan: Plan, details: PlanDetails) -> Iterat
         yield "Approved by", [describe_approvers(record)]
     contents = [step for step in plan.steps if not _find_separate_deleter(step, selection)]
     lines = _list_contents(selection.records, contents)
-    if added := sum(step.writes for step in plan.steps) - sum(step.writes for step in contents):
-        lines.append(f"{format_count(added, 'object')} from other deletions (see below)")
+    added = [step for step in plan.steps if step.writes and _find_separate_deleter(step, selection)]
+    if added:
+        lines.append(f"{format_count(len(added), 'object')} from other deletions (see below)")
     is_refused = not plan.has_work and any(step.obstacles for step in plan.steps)
     yield "Restores", ["nothing (see below)"] if is_refused else lines
     if selection.kind is SelectionKind.DISKS:
         yield "Not included", [style_yellow("everything else, such as workloads and Secrets")]
-    yield "Not restorable", list(map(style_red, record.kinds_not_copied))
+    yield "Not restorable", [style_red(kind) for kind in record.kinds_not_copied]
     yield "Retained until", [format_time(min(selected.until for selected in selection.records))]
 
 
@@ -245,8 +251,8 @@ def _find_direct_deleter(step: UndoStep) -> str:
     return "" if deletion.is_from_operator or deletion.entry.terminating else deletion.entry.author
 
 
-def _explain_step(step: UndoStep, selection: Selection, plan: Plan, details: PlanDetails) -> str:
-    """Returns the text of the step's column NOTE."""
+def _describe_notes(step: UndoStep, plan: Plan) -> list[str]:
+    """Returns the step's notes as text, each with its remedy unless that ends with a command."""
     notes = []
     for note in step.notes:
         if note.reason is NoteReason.FIELDS:
@@ -256,6 +262,12 @@ def _explain_step(step: UndoStep, selection: Selection, plan: Plan, details: Pla
             continue
         hint = "" if note.reason.rerun else note.reason.remedy.removesuffix(".")
         notes.append(f"{note.describe(plan.names)}. {hint}".removesuffix(". "))
+    return notes
+
+
+def _explain_step(step: UndoStep, selection: Selection, plan: Plan, details: PlanDetails) -> str:
+    """Returns the text of the step's column NOTE."""
+    notes = _describe_notes(step, plan)
     if step.question:  # Its details follow with the question itself.
         notes.append(step.question.summarize(plan.names))
     notes.append(_JOIN_NOTES.get(step.reason, ""))

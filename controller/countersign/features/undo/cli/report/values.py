@@ -26,7 +26,7 @@ def describe_values(step: UndoStep) -> dict[str, str]:
             case ["spec", "replicas"] | ["spec", *_, "containers" | "initContainers", {}, "image"]:
                 name = format_field_path(field)
                 values = [str(field.get(side, "")) for side in ("old", "new")]
-                if all(map(_PLAIN_VALUE.fullmatch, values)):
+                if all(_PLAIN_VALUE.fullmatch(value) for value in values):
                     described[name] = f"{name}: {' -> '.join(values)}"
             case _:
                 pass
