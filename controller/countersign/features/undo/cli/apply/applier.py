@@ -2,6 +2,8 @@
 
 After Ctrl-C no new step starts. The replacements that have begun are finished, and the created
 objects are recorded, so that the run can be continued or reversed. A second Ctrl-C exits at once.
+
+In this module, `namespaces` maps the names of the plan's usable namespaces to their UIDs.
 """
 
 import os
@@ -149,14 +151,14 @@ def _apply_stages(
             wait_for_backends(context, writer, batch, plan.steps)
         if stage is Stage.CLAIMS:
             restore_claims(context, writer, batch, namespaces)
-        elif stage is not Stage.NAMESPACES:
+        elif stage is not Stage.NAMESPACES:  # `_create_namespaces` has written those.
             writer.apply(batch)
             _wait_for_quotas(context, writer.drop_failed(batch))
             _wait_for_definitions(context, writer.drop_failed(batch))
 
 
 def _list_claims_of(workloads: Sequence[UndoStep], steps: Sequence[UndoStep]) -> list[UndoStep]:
-    """Returns the steps that restore the workloads' PVCs, which must not return empty."""
+    """Returns the steps that restore the workloads' PVCs, or they would create empty ones."""
     claims = []
     for step in steps:
         if step.is_claim and any(may_use_claim(user.wanted, step.place) for user in workloads):

@@ -163,6 +163,7 @@ def _permission_to_annotate(record: DeletionRecord) -> Permission:
 
 
 def _is_part_of(step: UndoStep, record: DeletionRecord) -> bool:
+    """Whether the step undoes a part of the record's deletion."""
     return any(record.includes(change.entry) for change in step.changes)
 
 
@@ -176,6 +177,7 @@ def _skip_denied(
     writes = {step.place for step in steps if step.writes}
     obstacles = {place: note for place, note in denials.items() if place in writes}
     group = [step.place for step in list_replaced_with_claims(steps)]
+    # A denial for one of the group applies to all. The PVCs come last, and theirs is preferred.
     if notes := [denials[place] for place in reversed(group) if place in denials]:
         obstacles = dict.fromkeys(writes.intersection(group), notes[0]) | obstacles
     all_steps = []
@@ -206,7 +208,8 @@ def _keeps_record(
     """Whether the plan keeps the record, once its steps have been reduced to `steps`.
 
     If the user may not end an approval, and no step has an obstacle, the record stays, so that
-    `check_permission` (records.py) reports the denial.
+    `check_permission` (records.py) reports the denial. A record that they may annotate is dropped
+    only if some permission was denied, and all of the record's writes are skipped.
     """
     if _permission_to_annotate(record) in denied:
         is_open = record.kind is RecordKind.APPROVED and not record.restoring_into

@@ -60,6 +60,7 @@ class PlannedWrite(NamedTuple):
     step: UndoStep
     operation: str
     new_object: JsonObject
+    """The object after the write. It is empty for a deletion."""
 
 
 class _Draft(NamedTuple):

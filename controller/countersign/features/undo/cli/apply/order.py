@@ -27,7 +27,10 @@ _RESTRICTING_KINDS: Final = (
 
 
 class Stage(Enum):
-    """A group of steps. Every undo writes the stages in this order (but see webhooks.py)."""
+    """A group of steps. The stages are written in this order.
+
+    If a restored webhook must admit some steps, those follow in a second round (webhooks.py).
+    """
 
     NAMESPACES = auto()
     CLAIMS = auto()
@@ -100,7 +103,7 @@ def find_missing_prerequisite(step: UndoStep, failed: Sequence[UndoStep]) -> Ste
     4. A part of its object, such as a composite's database, is absent and could not be restored.
 
     Rules 2 to 4 apply only if the step creates a workload, or a custom resource, whose operator
-    may start pods. An object that is not selected, or is named in `--except`, holds nothing back.
+    may start pods. An object that is not in the plan, as with `--except`, holds nothing back.
     """
     # 1.
     for other in failed:

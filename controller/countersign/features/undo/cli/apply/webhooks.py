@@ -70,6 +70,7 @@ def select_late_steps(steps: Sequence[UndoStep], callbacks: Sequence[Callback]) 
 
 
 def _may_webhook_need(step: UndoStep, backend_namespaces: set[str]) -> bool:
+    """Whether a webhook's pods may need the step's object, which then must not wait for them."""
     stage = find_stage(step)
     if stage in (Stage.CUSTOM_RESOURCES, Stage.HELM_REVISIONS):
         return False
@@ -105,6 +106,7 @@ def find_missing_backend(
 
 
 def _read_services(cluster: KubectlClient, webhooks: Sequence[UndoStep]) -> LiveObjects:
+    """Reads the Services that the webhooks call, for those that the plan creates again."""
     callbacks = list_restored_callbacks(step for step in webhooks if step.recreates)
     return try_reading_live_objects(cluster, (callback.service for callback in callbacks))
 

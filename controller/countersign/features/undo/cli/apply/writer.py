@@ -427,6 +427,7 @@ def is_lost_unless_saved(step: UndoStep) -> bool:
 
 
 def explain_error(error: KubectlError) -> StepNote:
+    """Returns the obstacle for a request that has failed."""
     if error.is_rbac_denial:
         return NoteReason.FORBIDDEN.of(error.answer.splitlines()[-1])
     # Without the object's name, all that one quota or policy denies have the same sentence.

@@ -48,6 +48,8 @@ _Row = tuple[str, Sequence[Part]]
 
 
 class _Item(NamedTuple):
+    """One row of the plan's table, with the columns PLAN, OBJECT and NOTE."""
+
     action: str
     name: str
     note: str
