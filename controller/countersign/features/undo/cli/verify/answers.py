@@ -1,4 +1,8 @@
-"""Compares the values of `--allow` with the questions of the plan."""
+"""Warns of a value of `--allow` that may not do what the user means.
+
+A step that may do harm has a question, which a script answers with `--allow KIND/NAME`. That name
+may match no such step, or steps in several namespaces.
+"""
 
 from collections.abc import Iterator
 from typing import Final

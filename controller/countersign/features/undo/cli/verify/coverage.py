@@ -1,4 +1,9 @@
-"""Finds the gaps in the history that concern a selection. Status 0 needs evidence of none."""
+"""Finds the gaps in the history during which a selected deletion may have gone unrecorded.
+
+If the webhook crashes while a namespace is being deleted, some objects get no entry, and yet the
+plan looks complete. So this module compares the gaps (history/coverage.py) with the selection's
+*windows*: where and when a deletion would belong to it. A gap in such a window is a failure.
+"""
 
 import time
 from collections.abc import Iterator, Sequence
@@ -37,17 +42,20 @@ from countersign.features.undo.history.coverage import (
 from countersign.features.undo.history.entry import DELETE, HistoryEntry
 from countersign.features.undo.history.kinds import is_custom_resource_group
 
-# The last objects of a cascade may be the missing ones. The namespace controller retries this often.
+# A window ends this long after a cascade's last entry, since its last objects may be the missing
+# ones. The namespace controller retries this often.
 _LONGEST_PAUSE: Final = timedelta(minutes=1)
 _POLL_INTERVAL: Final = 0.5  # seconds
 _POLLS: Final = 24  # enough for two renewals
 
 
 class _Window(NamedTuple):
+    """A namespace, or ANY_NAMESPACE, and the period in which a gap matters there."""
+
     namespace: str
     period: Period
     margin: timedelta = timedelta()
-    """A copy that was lost in this very namespace also counts this long before and after."""
+    """How far the period extends on both sides, for a gap that concerns only this namespace."""
 
     def includes(self, gap: Gap) -> bool:
         start, end = self.period
@@ -59,11 +67,12 @@ class _Window(NamedTuple):
 def find_missed_deletions(
     context: Context, wanted: HistoryFilter, selection: Selection, plan: Plan
 ) -> tuple[list[UndoFinding], bool]:
-    """Also returns whether there is evidence, good or bad, for all of the selection's time."""
+    """Returns a failure for each gap in the selection's windows, and warnings of other gaps."""
     selected = [change.entry for change in plan.changes if change.selected]
     windows = list(_list_windows(wanted, selection, selected))
     if wanted.is_for_all_time:
-        # A new object that stays is never undone, so its gap would fail every later run.
+        # Only unfinished steps count. A new object that stays is never marked as undone, so a gap
+        # near its creation would fail every later run.
         steps = (step for step in plan.steps if step.writes or step.obstacles)
         pending = (change.entry for step in steps for change in step.changes)
         windows = [
@@ -116,7 +125,8 @@ def _list_windows(
     """Yields where and when a deletion without an entry would belong to the selection."""
     if wanted.since and not wanted.names:
         yield _Window(wanted.namespace or ANY_NAMESPACE, Period(wanted.since, FOREVER))
-    # A namespace that was approved as restorable waits for its copies, and has an inventory.
+    # A namespace that was approved as restorable needs no window: its deletion waits until the
+    # copies are stored, and its inventory shows which are missing.
     waited = set()
     for record in selection.records:
         if record.is_namespace and record.scope and record.scope.promised:
@@ -131,11 +141,11 @@ def _list_windows(
         if entry.place.qualified_resource == "namespaces":
             # A tool may have deleted its contents first, one by one.
             parts += [cause for cause in selection.causes if cause.namespace_uid == entry.uid]
-        # The dependents of a custom resource may all be missing.
+        # A lone deletion needs no window, but a custom resource's dependents may all be missing.
         elif len(parts) == 1 and not is_custom_resource_group(entry.place.group):
             continue
         times = [part.at for part in parts]
-        # Those times are by a node's clock, and the gaps by the API server's.
+        # `at` is by a node's clock. The gaps are by the API server's, and so is `created`.
         stored = filter(None, (selection.history.stored.get(part.name) for part in parts))
         times += [item.created for item in stored if item.created]
         window = _build_window(entry, min(times), max(times) + _LONGEST_PAUSE)
@@ -143,6 +153,7 @@ def _list_windows(
 
 
 def _list_windows_for_warnings(wanted: HistoryFilter, plan: Plan) -> Iterator[_Window]:
+    """Yields all time for a filter without `--since`, or the time since each named deletion."""
     if wanted.is_for_all_time:
         yield _Window(wanted.namespace or ANY_NAMESPACE, Period(BEGINNING, FOREVER))
     for step in plan.steps:
@@ -160,13 +171,18 @@ def _is_within(windows: Sequence[_Window], gap: Gap) -> bool:
 
 
 def _select_recorded(context: Context, plan: Plan, windows: Sequence[_Window]) -> list[_Window]:
+    """Returns the windows whose namespaces may have `recordDeletions: Always`."""
     names = {window.namespace for window in windows} - {ANY_NAMESPACE}
     others = select_unrecorded(context, plan.history, names)
     return [window for window in windows if window.namespace not in others]
 
 
 def _wait_for_gaps(context: Context, first: Coverage, windows: Sequence[_Window]) -> list[Gap]:
-    """A replica may have crashed since its last renewal, and only its next one disproves that."""
+    """Returns the gaps in the windows, after waiting for recently silent webhook replicas.
+
+    Each replica keeps renewing its statement that it works. It may have crashed since the last
+    renewal, and only the next one disproves that.
+    """
     is_relevant = partial(_is_within, windows)
     coverage = first
     for _ in range(_POLLS):

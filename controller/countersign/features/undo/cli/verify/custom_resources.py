@@ -1,4 +1,8 @@
-"""Says what does not return with a custom resource, because its controller may have deleted it."""
+"""Reports the data that may not return with a custom resource.
+
+A custom resource may stand for a cloud database, which its controller deletes in a finalizer.
+`undo` restores only the manifest, and the controller may then create an empty database.
+"""
 
 from collections import defaultdict
 from collections.abc import Iterator, Sequence
@@ -28,7 +32,11 @@ _REMEDY: Final = "Check the data, and restore it from your own backups if it is 
 def find_data_left_to_controllers(
     context: Context, wanted: HistoryFilter, plan: Plan
 ) -> Iterator[UndoFinding]:
-    """A bare manifest is a failure only if it is the named or the approved target."""
+    """Yields findings for the deleted custom resources whose controllers may have erased data.
+
+    An object with a finalizer is a failure if the user named it or reviewers approved its deletion,
+    and none of its workloads or disks returns. Otherwise it gets at most a warning.
+    """
     returning = list(filter(_returns, plan.steps))
     owners = _find_owners_of_workloads_and_disks(returning, context.records)
     names_by_failure: dict[bool, list[str]] = defaultdict(list)
@@ -41,13 +49,20 @@ def find_data_left_to_controllers(
         if _returns(step):
             names_by_failure[is_failure].append(name)
         elif is_failure and StepCause.WOULD_RUN_AGAIN in step.causes:
-            description = f"Neither {name} nor its data returns, and its controller may have deleted that data."
+            description = (
+                f"Neither {name} nor its data returns, "
+                "and its controller may have deleted that data."
+            )
             yield UndoFinding(name, FindingCause.DATA_LOST, description, _REMEDY, is_failure)
 
     for is_failure, names in sorted(names_by_failure.items()):
         subject = format_truncated_list(sorted(names), _MAX_LISTED)
         opening = "Only" if is_failure else "Warning: only"
-        description = f"{opening} the manifest returns for {subject}. Its controller may have deleted what it stood for, such as a cloud database, and may create an empty one."
+        description = (
+            f"{opening} the manifest returns for {subject}. "
+            "Its controller may have deleted what it stood for, such as a cloud database, "
+            "and may create an empty one."
+        )
         yield UndoFinding(subject, FindingCause.ONLY_MANIFEST, description, _REMEDY, is_failure)
     if any(map(_is_disk, returning)) and any(_may_manage_disks(step, owners) for step in returning):
         description = "Warning: a disk returns as its operator left it, which may be empty."
@@ -63,7 +78,7 @@ def list_warnings_of_steps(steps: Sequence[UndoStep], names: ObjectNames) -> Ite
 
 
 def warn_of_reverted_values(steps: Sequence[UndoStep], names: ObjectNames) -> Iterator[UndoFinding]:
-    """Yields one warning for all reverts that needed the question about data."""
+    """Yields one warning for all reverts that needed the user's consent to a risk for data."""
     reverts = [step for step in steps if step.action is UndoAction.REVERT]
     reverted = [names.describe(step.place) for step in reverts if step.question]
     if reverted:
@@ -85,6 +100,7 @@ def _get_kind(step: UndoStep) -> GroupResource:
 
 
 def _may_manage_disks(step: UndoStep, owners: set[str]) -> bool:
+    """Whether the object may have an operator, and owns data by its kind or is among `owners`."""
     kind = _get_kind(step)
     if not may_have_operator(kind) or kind in GITOPS_KINDS:
         return False
@@ -92,7 +108,10 @@ def _may_manage_disks(step: UndoStep, owners: set[str]) -> bool:
 
 
 def _returns(step: UndoStep) -> bool:
-    """An object that is already back counts too, since its data is just as gone."""
+    """Whether the step restores a deleted object.
+
+    An object that is already back counts too, since its data is just as gone.
+    """
     return step.is_back or bool(
         step.deletions and step.writes and step.action is not UndoAction.DELETE
     )
@@ -103,6 +122,7 @@ def _is_disk(step: UndoStep) -> bool:
 
 
 def _is_target(step: UndoStep, wanted: HistoryFilter, records: Sequence[DeletionRecord]) -> bool:
+    """Whether the user has named the object, or its deletion was approved or has a record."""
     entries = [deletion.entry for deletion in step.deletions]
     if wanted.names and any(map(wanted.matches_entry, entries)):
         return True
@@ -113,7 +133,10 @@ def _is_target(step: UndoStep, wanted: HistoryFilter, records: Sequence[Deletion
 def _find_owners_of_workloads_and_disks(
     steps: Sequence[UndoStep], records: Sequence[DeletionRecord]
 ) -> set[str]:
-    """The UIDs of their direct and indirect owners, and of the targets that retained the disks."""
+    """Returns the UIDs of the direct and indirect owners of the steps' workloads and PVCs.
+
+    The target of a deletion record counts as an owner of the volumes that the record lists.
+    """
     volumes = {get_volume_name(step.deleted_copy) for step in steps if _is_disk(step)}
     owners = {record.target_uid for record in records if volumes & set(record.volume_names)}
     by_uid = {uid: step.deleted_copy for step in steps for uid in step.old_uids}

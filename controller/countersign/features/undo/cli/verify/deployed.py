@@ -1,8 +1,10 @@
-"""Compares what a deleted Flux or Argo CD object had deployed with the plan and the cluster.
+"""Finds the objects that were deleted with a Flux or Argo CD object, and that the plan lacks.
 
-This runs before the plan is applied, since the restored object soon deploys everything again, with
-empty disks. A tenant may have written the object's list of what it deployed. So what is missing is
-only reported, and never joins the plan. The functions raise KubectlError.
+Deleting a Kustomization or an Application can delete all that it had deployed. This check runs
+before the plan is applied, since the restored object soon deploys everything again, with empty
+disks. A tenant may have written the object's *inventory*, the list in its status of what it
+deployed. So what is missing is only reported, and never joins the plan. The functions raise
+KubectlError.
 """
 
 from collections import defaultdict
@@ -51,6 +53,7 @@ _FROM_BACKUPS: Final = (
 
 
 def find_undeployed(context: Context, plan: Plan) -> Iterator[UndoFinding]:
+    """Yields findings for what the plan's Flux and Argo CD objects had deployed, if it is gone."""
     for step in plan.steps:
         kind = GroupResource(step.place.group, step.place.resource)
         if kind not in GITOPS_KINDS or not (step.wanted and step.deletions):
@@ -102,7 +105,10 @@ def _compare_release(
         is_present = any(_existed_at(revision, deletion.at) for _, revision in live_revisions)
     if is_present:
         return
-    description = f"Missing: the Helm release {release}, which {plan.names.describe(deletion.place)} had deployed."
+    description = (
+        f"Missing: the Helm release {release}, "
+        f"which {plan.names.describe(deletion.place)} had deployed."
+    )
     yield UndoFinding(
         release, FindingCause.UNDEPLOYED, description, _advise(nearby, deletion), is_failure=True
     )
@@ -115,6 +121,7 @@ def _is_namespace_name(name: str) -> bool:
 def _compare_inventory(
     context: Context, plan: Plan, deletion: HistoryEntry, deleted: JsonObject
 ) -> Iterator[UndoFinding]:
+    """Yields findings for the inventory's objects that have no step, and are lost or unreadable."""
     owner = plan.names.describe(deletion.place)
     listed = _list_inventory(RecordedKinds(context.reader, plan.history), deleted)
     if listed is None:
@@ -200,7 +207,7 @@ def _select_lost(
     nearby: Sequence[HistoryEntry],
     history: History,
 ) -> list[ObjectLocation]:
-    """Returns the absent objects, and the PVCs and namespaces whose names new, empty ones have."""
+    """Returns the deleted objects, and the PVCs and namespaces that were created again, empty."""
     present = select_present(live)
     restored = {entry.place.key for entry in nearby if entry.name in history.undone}
     claims = [present[place] for place in present if place.qualified_resource == CLAIMS]

@@ -1,7 +1,7 @@
 """Finds the deleted StatefulSets that return without the PVCs that their pods had.
 
 Kubernetes creates such a PVC again, empty, and the pod gets ready. So nothing else shows the loss.
-A PVC that has a step is not looked at: if that step fails, its workload is held back.
+A PVC that has a step is not checked: if that step fails, its workload is skipped.
 """
 
 from collections import defaultdict
@@ -41,13 +41,16 @@ _BOUND_BY_CONTROLLER: Final = "pv.kubernetes.io/bound-by-controller"
 
 
 class _UsedClaim(NamedTuple):
+    """A PVC that a pod of a deleted StatefulSet used, and its volumeClaimTemplate."""
+
     place: ObjectLocation
     template: JsonObject
     deletion: HistoryEntry
-    """That of the StatefulSet."""
+    """The deletion of the StatefulSet."""
 
 
 def find_empty_stateful_sets(context: Context, plan: Plan) -> list[UndoFinding]:
+    """Returns findings for the StatefulSets whose PVCs are gone, new and empty, or unreadable."""
     planned = {step.place for step in plan.steps if step.deletions}
     claims: list[_UsedClaim] = []
     for step in plan.steps:
@@ -65,8 +68,11 @@ def find_empty_stateful_sets(context: Context, plan: Plan) -> list[UndoFinding]:
         UndoFinding(
             plan.names.describe(place),
             FindingCause.DATA_LOST,
-            f"The replicas of {plan.names.describe(place)} start empty, because the PVCs that they used are gone, and this undo does not restore them: {format_truncated_list(names, _MAX_LISTED)}.",
-            f"Restore that data from your own backups, unless `{format_command('undo')}` lists its disks.",
+            f"The replicas of {plan.names.describe(place)} start empty, "
+            "because the PVCs that they used are gone, and this undo does not restore them: "
+            f"{format_truncated_list(names, _MAX_LISTED)}.",
+            "Restore that data from your own backups, "
+            f"unless `{format_command('undo')}` lists its disks.",
             is_failure=True,
         )
         for place, names in lost.items()
@@ -104,7 +110,7 @@ def _is_empty_successor(
 ) -> bool:
     """Whether the live PVC was created after the deletion, and nothing has given it data.
 
-    That is what a second run finds, and it must have the status of the first.
+    A second run of `undo` finds such a PVC, and must exit with the same status as the first.
     """
     created = parse_optional_time(get_string(live, "metadata", "creationTimestamp"))
     if created is None or created <= claim.deletion.at:

@@ -1,4 +1,8 @@
-"""Finds what stays lost even if every step succeeds."""
+"""Finds what stays lost even if every step succeeds.
+
+For example, the history has evicted some copies, or a restored Service gets a new load balancer.
+The plan already shows these losses, so the user reads of them before anything is written.
+"""
 
 from collections.abc import Iterator, Sequence
 
@@ -32,7 +36,10 @@ def find_gaps(
     records: Sequence[DeletionRecord],
     evicted: Sequence[str],
 ) -> list[UndoFinding]:
-    """`records` are all deletion records. The history has evicted changes of the `evicted` users."""
+    """Returns a finding for each loss that no step can repair.
+
+    `records` are all deletion records. `evicted` are the users whose entries were evicted.
+    """
     return [
         *_find_gaps_in_history(selection, records, evicted),
         *_find_unrestored_copies(steps),
@@ -57,7 +64,8 @@ def find_successors_without_copies(
             yield UndoFinding(
                 place.display_name,
                 FindingCause.NOT_COMPARED,
-                f"Warning: a newer object has the name of {place.display_name}, and this deletion has left no copy of the old one.",
+                f"Warning: a newer object has the name of {place.display_name}, "
+                "and this deletion has left no copy of the old one.",
                 "Compare it with your own manifests or backups.",
             )
 
@@ -85,7 +93,8 @@ def _find_gaps_in_history(
                 namespace.place.display_name,
                 FindingCause.PARTIAL_NAMESPACE,
                 f"The history has only a part of what was in namespace {namespace.place.name}.",
-                f"Apply the rest from your own manifests or backups. `{format_command('undo')}` lists any further disks.",
+                "Apply the rest from your own manifests or backups. "
+                f"`{format_command('undo')}` lists any further disks.",
                 is_failure=True,
             )
 
@@ -102,6 +111,7 @@ def _has_default_account(entries: Sequence[HistoryEntry]) -> bool:
 
 
 def _find_unrestored_copies(steps: Sequence[UndoStep]) -> Iterator[UndoFinding]:
+    """Yields a failure for each selected copy that its step sets aside (plan/unrestored.py)."""
     for step in steps:
         for deletion in step.unrestored:
             why = "The selected changes created it, but it was not only its creator's work."
@@ -115,26 +125,30 @@ def _find_unrestored_copies(steps: Sequence[UndoStep]) -> Iterator[UndoFinding]:
             yield UndoFinding(
                 f"{step.place.display_name} of {format_time(deletion.entry.at)}",
                 FindingCause.COPY_NOT_RESTORED,
-                f"Not restored: {step.place.display_name} as it was deleted at {format_time(deletion.entry.at)}. {why}",
+                f"Not restored: {step.place.display_name} "
+                f"as it was deleted at {format_time(deletion.entry.at)}. {why}",
                 remedy,
                 is_failure=True,
             )
 
 
 def _find_lost_contents(steps: Sequence[UndoStep]) -> Iterator[UndoFinding]:
+    """Yields a failure for each object that returns without its token or its external data."""
     for step in filter(_is_dead_token, steps):
         yield UndoFinding(
             step.place.display_name,
             FindingCause.DEAD_TOKEN,
             f"The old token in Secret {step.place.namespaced_name} no longer works.",
-            "Kubernetes writes a new token into the restored Secret: give that to whatever logged in with the old one.",
+            "Kubernetes writes a new token into the restored Secret: "
+            "give that to whatever logged in with the old one.",
             is_failure=True,
         )
     for data in _list_outside_data(steps):
         yield UndoFinding(
             data,
             FindingCause.DATA_LOST,
-            f"This undo does not restore the data of {data}, and cannot tell whether its operator has deleted that.",
+            f"This undo does not restore the data of {data}, "
+            "and cannot tell whether its operator has deleted that.",
             "Check the data, and restore it from your own backups if it is gone.",
             is_failure=True,
         )
@@ -150,7 +164,8 @@ def _find_new_load_balancers(steps: Sequence[UndoStep]) -> Iterator[UndoFinding]
             yield UndoFinding(
                 step.place.display_name,
                 FindingCause.NEW_ADDRESS,
-                f"Warning: Service {step.place.namespaced_name} gets a new load balancer, which may have another address.",
+                f"Warning: Service {step.place.namespaced_name} gets a new load balancer, "
+                "which may have another address.",
                 "Update the DNS records and firewall rules that have the old one.",
             )
 
@@ -158,7 +173,7 @@ def _find_new_load_balancers(steps: Sequence[UndoStep]) -> Iterator[UndoFinding]
 def _find_unsaved_metadata(
     steps: Sequence[UndoStep], records: Sequence[DeletionRecord]
 ) -> Iterator[UndoFinding]:
-    """Yields what the records from which PVCs are restored have not saved of them."""
+    """Yields findings for the PVCs that are restored from incomplete copies in deletion records."""
     sources: set[str] = set()
     for step in steps:
         sources.update(deletion.entry.name for deletion in step.deletions)
@@ -169,17 +184,22 @@ def _find_unsaved_metadata(
             description = f"Too large to be saved: {part}"
             remedy = "Add what was too large yourself, before you apply any manifest."
             yield UndoFinding("", FindingCause.METADATA_LOST, description, remedy, is_failure=True)
-        # That is no failure, because the PVC may have had nothing but labels.
+        # A record without `omitted` gets only a warning: the PVC may have had nothing but labels.
         if record.kind is RecordKind.RELEASED and record.omitted is None:
             yield UndoFinding(
                 f"the annotations and requested size of PVC {record.display_name}",
                 FindingCause.BARE_CLAIM,
-                f"An older version retained PVC {record.display_name}, and did not save its annotations, owner or requested size.",
-                f"Add its annotations before you apply any manifest. Without them, Helm refuses the PVC, and a database's operator may initialise the disk again: {MANUAL}reference/restoring.md#retained-volumes",
+                f"An older version retained PVC {record.display_name}, "
+                "and did not save its annotations, owner or requested size.",
+                "Add its annotations before you apply any manifest. "
+                "Without them, Helm refuses the PVC, "
+                "and a database's operator may initialise the disk again: "
+                f"{MANUAL}reference/restoring.md#retained-volumes",
             )
 
 
 def _is_dead_token(step: UndoStep) -> bool:
+    """Whether the object is a deleted Secret that held a ServiceAccount's token."""
     return bool(step.deletions and get_token_account_uid(step.place, step.wanted))
 
 

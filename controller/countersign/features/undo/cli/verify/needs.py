@@ -1,4 +1,9 @@
-"""Judges an undo by what its objects need. The functions raise KubectlError."""
+"""Reports what the restored objects need and the cluster lacks.
+
+A restored Deployment cannot start if the Secret that its pods mount is gone. plan/needs.py defines
+such *needs*, and plan/absent.py checks them. This module turns the unmet ones into findings, which
+say how to get the missing object. The functions raise KubectlError.
+"""
 
 import time
 from collections import defaultdict
@@ -32,14 +37,17 @@ _RELATIONS: Final = {
     Relation.ENDPOINTS: "without which {} has no backend",
 }
 _FROM_MANIFESTS: Final = "The history has no copy, so create it from your own manifests or backups."
-_CANNOT_TELL: Final = "The history has no copy, and undo cannot tell whether it existed. If it did, create it from your own manifests or backups."
+_CANNOT_TELL: Final = (
+    "The history has no copy, and undo cannot tell whether it existed. "
+    "If it did, create it from your own manifests or backups."
+)
 _NEVER_EXISTED: Final = "It did not exist when the namespace was deleted."
 _UNPROVEN: Final = (Relation.PODS, Relation.ROLE, Relation.ENDPOINTS)
 _LOOK_AGAIN: Final = "To look for a copy in the history, run:"
 
 
 def verify_needs(kinds: ServedKinds, steps: Sequence[UndoStep]) -> UnmetNeeds:
-    """While something is missing, it gives controllers a few seconds to create it."""
+    """Returns the unmet needs, after giving controllers a few seconds to create what is missing."""
     unmet = find_unmet_needs(kinds, steps)
     if not any(step.writes for step in steps):
         return unmet
@@ -65,6 +73,7 @@ def explain_unmet_needs(context: Context, plan: Plan, unmet: UnmetNeeds) -> list
 
 
 def explain_unknown_needs(unmet: UnmetNeeds) -> list[UndoFinding]:
+    """Returns findings for the needs that could not be checked."""
     return [*_explain_failed_reads(unmet), *_explain_unchecked(unmet)]
 
 
@@ -79,9 +88,17 @@ def _explain_releases(plan: Plan, needs: Sequence[Need]) -> Iterator[UndoFinding
         by_release[need.release].append(need)
     for release, own in by_release.items():
         if any(need.place in plan.left_deleted for need in own):
-            remedy = f'Ask the person named under "Left deleted" before anybody deploys the release {release} again, because that would reverse their deletion.'
+            remedy = (
+                'Ask the person named under "Left deleted" before anybody deploys '
+                f"the release {release} again, because that would reverse their deletion."
+            )
         else:
-            remedy = f"Ask the owner of the release {release} to deploy it again with their own permissions. Do not repair it with yours, because Helm acts on stored revisions that the namespace's users can write."
+            remedy = (
+                f"Ask the owner of the release {release} to deploy it again "
+                "with their own permissions. "
+                "Do not repair it with yours, "
+                "because Helm acts on stored revisions that the namespace's users can write."
+            )
         for is_required in sorted({need.is_required for need in own}):
             places = [need.place for need in own if need.is_required == is_required]
             names = ", ".join(map(plan.names.describe, places))
@@ -95,6 +112,7 @@ def _explain_releases(plan: Plan, needs: Sequence[Need]) -> Iterator[UndoFinding
 
 
 def _explain_objects(context: Context, plan: Plan, needs: Sequence[Need]) -> Iterator[UndoFinding]:
+    """Yields one finding for each absent object, which names the objects that need it."""
     by_object: defaultdict[ObjectLocation, list[Need]] = defaultdict(list)
     for need in needs:
         by_object[need.place].append(need)
@@ -130,9 +148,9 @@ def _explain_objects(context: Context, plan: Plan, needs: Sequence[Need]) -> Ite
 
 
 def _has_complete_record(plan: Plan, place: ObjectLocation) -> bool:
-    """Whether the history would have an entry for it, had it been in its deleted namespace.
+    """Whether the history would have an entry for the object if it had existed, and has none.
 
-    The contents of a namespace whose deletion was approved wait until they are recorded.
+    If a namespace's deletion was approved, each object in it is deleted only once it is recorded.
     """
     entries = plan.history.list_entries(build_scope([place.effective_namespace]))
     if any(entry.place.key == place.key for entry in entries):
@@ -142,7 +160,11 @@ def _has_complete_record(plan: Plan, place: ObjectLocation) -> bool:
 
 
 def _find_remedies(context: Context, plan: Plan, needs: Sequence[Need]) -> dict[Need, str]:
-    """The plan's history covers what was absent while planning, and not what has gone since."""
+    """Returns for each need the advice on how to get its object.
+
+    The history was searched only for what was absent while planning. For an object that has gone
+    since, the advice is to run `undo` again.
+    """
     remedies = dict.fromkeys(needs, _LOOK_AGAIN)
     searched = {place.key for place in plan.searched}
     covered = [need for need in needs if need.place.key in searched and not plan.history.denial]
@@ -172,6 +194,7 @@ def _explain_failed_reads(unmet: UnmetNeeds) -> Iterator[UndoFinding]:
 
 
 def _explain_unchecked(unmet: UnmetNeeds) -> Iterator[UndoFinding]:
+    """Yields warnings of the needs that RBAC hides, and of Helm releases that were not checked."""
     denied = [need for need, found in unmet.unreadable.items() if found.is_denied]
     # Most people may not read a ClusterRole, and most bindings name a built-in one.
     needs = [need for need in denied if need.relation is not Relation.ROLE]
@@ -180,21 +203,24 @@ def _explain_unchecked(unmet: UnmetNeeds) -> Iterator[UndoFinding]:
         yield UndoFinding(
             names,
             FindingCause.NEED_NOT_CHECKED,
-            f"Warning: the restored objects need these, which undo could not read with your credentials: {names}.",
+            "Warning: the restored objects need these, "
+            f"which undo could not read with your credentials: {names}.",
             "Ask a cluster administrator to check that they exist.",
         )
     for release in unmet.unstored:
         yield UndoFinding(
             release,
             FindingCause.NEED_NOT_CHECKED,
-            f"Not checked: the restored objects are part of the Helm release {release}, of which that namespace has no revision.",
+            f"Not checked: the restored objects are part of the Helm release {release}, "
+            "of which that namespace has no revision.",
             "Ask the release's owner to check that all its objects exist.",
         )
     for place in unmet.unchecked:
         yield UndoFinding(
             place.display_name,
             FindingCause.NEED_NOT_CHECKED,
-            f"Not checked: {place.display_name} holds a Helm release of more than {LIMITS}, or one that undo cannot parse in full.",
+            f"Not checked: {place.display_name} holds a Helm release of more than {LIMITS}, "
+            "or one that undo cannot parse in full.",
             "Ask the release's owner to check its status, and that all its objects exist.",
         )
 

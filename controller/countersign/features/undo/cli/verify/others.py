@@ -50,10 +50,10 @@ def find_other_deletions(
     1. if the user named an approved deletion, what else its requester deleted in that namespace;
     2. for each namespace of the plan, what else was deleted there in the same minutes;
     3. the cluster-scoped objects that were deleted in the same minutes;
-    4. those of the application that another person has deleted.
+    4. the application's cluster-scoped objects that another person has deleted.
     """
     if plan.blockers.held:
-        return  # Their commands would meet the same stuck deletion. The next run offers them.
+        return  # Other commands would meet the same stuck deletion, so the next run offers them.
     if selection.advice:
         yield UndoFinding("", FindingCause.ALSO_MEANT, "", selection.advice)
     others = _select_absent(context, plan, _list_deleted_nearby(context, plan))
@@ -61,7 +61,10 @@ def find_other_deletions(
         record = selection.records[0]
         if objects := _list_other_losses(context, plan, record):
             names = format_truncated_list(objects, _MAX_LISTED)
-            description = f"The history has more deletions by {record.requester} in this namespace, which are not undone: {names}."
+            description = (
+                f"The history has more deletions by {record.requester} in this namespace, "
+                f"which are not undone: {names}."
+            )
             remedy = advise_on_namespace(record.target.namespace)
             yield UndoFinding(names, FindingCause.ALSO_MEANT, description, remedy)
             others = [entry for entry in others if entry.username != record.requester]
@@ -76,7 +79,11 @@ def find_other_deletions(
 
 
 def excuse_objects_gone_again(wanted: HistoryFilter, plan: Plan) -> tuple[Plan, list[UndoFinding]]:
-    """What an earlier incident's `undo` has restored may have been retired on purpose since."""
+    """Replaces with a warning the steps of objects that were deleted again after an earlier undo.
+
+    Only a filter without names or `--since` gets this, since it also selects earlier accidents.
+    What was restored after those may have been deleted on purpose since.
+    """
     cause = StepCause.GONE_AGAIN
     gone = {
         step.place: note for step in plan.steps for note in step.obstacles if note.cause is cause
@@ -91,14 +98,17 @@ def excuse_objects_gone_again(wanted: HistoryFilter, plan: Plan) -> tuple[Plan, 
 
 
 def _offer_deletions_by_others(context: Context, plan: Plan) -> Iterator[UndoFinding]:
+    """Yields a finding for each object of `plan.left_deleted` that is still absent."""
     absent = _select_absent(context, plan, list(plan.left_deleted.values()))
     for place, deletion in sorted(plan.left_deleted.items()):
         if deletion in absent:
             yield UndoFinding(
                 place.display_name,
                 FindingCause.ALSO_MEANT,
-                f"Left deleted: {place.display_name}, because {deletion.username} deleted it, who made none of the selected changes.",
-                f"If they confirm that it was an accident, run: {format_command('undo', deletion.name)}",
+                f"Left deleted: {place.display_name}, because {deletion.username} deleted it, "
+                "who made none of the selected changes.",
+                "If they confirm that it was an accident, "
+                f"run: {format_command('undo', deletion.name)}",
             )
 
 
@@ -122,11 +132,17 @@ def _list_cluster_deletions(context: Context, plan: Plan) -> list[HistoryEntry]:
 
 
 def _offer_cluster_deletions(entries: Sequence[HistoryEntry]) -> UndoFinding:
-    """More than a few of them are an accident of their own, for which the list has a command."""
+    """Returns a finding that names deleted cluster-scoped objects, and says how to restore them.
+
+    More than a few are an accident of their own, whose command `undo` without arguments prints.
+    """
     names = format_truncated_list(
         sorted(entry.place.display_name for entry in entries), _MAX_LISTED
     )
-    description = f"In the same minutes, these cluster-scoped objects were deleted too, and are absent or terminating: {names}."
+    description = (
+        "In the same minutes, these cluster-scoped objects were deleted too, "
+        f"and are absent or terminating: {names}."
+    )
     remedy = f"To see the commands that restore them, run: {format_command('undo')}"
     if len(entries) <= _MAX_LISTED:
         command = format_command("undo", *(entry.name for entry in entries))
@@ -135,6 +151,7 @@ def _offer_cluster_deletions(entries: Sequence[HistoryEntry]) -> UndoFinding:
 
 
 def _offer_deletions(entries: Sequence[HistoryEntry]) -> UndoFinding:
+    """Returns a finding that names one namespace's deleted objects, with their `undo` command."""
     names = format_truncated_list(
         sorted({entry.place.display_name for entry in entries}), _MAX_LISTED
     )
@@ -142,8 +159,10 @@ def _offer_deletions(entries: Sequence[HistoryEntry]) -> UndoFinding:
     return UndoFinding(
         names,
         FindingCause.ALSO_MEANT,
-        f"In the same minutes, {users} also deleted these objects, which are still absent: {names}.",
-        f"If they belong to the same accident, run: {format_command('undo', *format_all_deletions_flags(entries).split())}",
+        f"In the same minutes, {users} also deleted these objects, "
+        f"which are still absent: {names}.",
+        "If they belong to the same accident, "
+        f"run: {format_command('undo', *format_all_deletions_flags(entries).split())}",
     )
 
 
@@ -188,7 +207,7 @@ def _select_absent(
 
 
 def _list_other_losses(context: Context, plan: Plan, record: DeletionRecord) -> list[str]:
-    """Names what else the record's requester has deleted in its namespace, if it is still absent."""
+    """Names the other absent objects that the record's requester has deleted in its namespace."""
     namespace = record.target.namespace
     if not (namespace and record.scope):
         return []

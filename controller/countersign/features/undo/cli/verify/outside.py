@@ -1,4 +1,8 @@
-"""Judges what a plan does outside its namespaces. The functions raise KubectlError."""
+"""Reports problems with the CRDs and webhooks that a plan restores outside its namespaces.
+
+A CRD may return without its objects. A webhook may stay deleted because its Service is absent, or
+return before its pods are ready, and block requests. The functions raise KubectlError.
+"""
 
 from collections import Counter, defaultdict
 from collections.abc import Iterator, Sequence
@@ -65,8 +69,10 @@ def find_lost_objects_of_definitions(plan: Plan) -> Iterator[UndoFinding]:
             yield UndoFinding(
                 f"some objects of the CRD {name}",
                 FindingCause.OBJECTS_LOST,
-                f"The CRD {name} had {deletion.object_count} objects, and the history has only {copies[deletion.uid]} of them.",
-                "If it was deleted in the last minutes, run the same command again. Otherwise create the others from your own manifests or backups.",
+                f"The CRD {name} had {deletion.object_count} objects, "
+                f"and the history has only {copies[deletion.uid]} of them.",
+                "If it was deleted in the last minutes, run the same command again. "
+                "Otherwise create the others from your own manifests or backups.",
                 is_failure=True,
             )
     for cause, names in sorted(uncopied.items()):
@@ -74,7 +80,10 @@ def find_lost_objects_of_definitions(plan: Plan) -> Iterator[UndoFinding]:
         why = _WHY_NOT_COPIED.get(cause, "listing them took too long")
         advice = _FROM_MANIFESTS
         if cause in (OBJECTS_UNREADABLE, ""):
-            advice += f" To have a kind copied in future, let Countersign list it: {MANUAL}reference/change-history.md#objects-of-a-deleted-crd"
+            advice += (
+                " To have a kind copied in future, let Countersign list it: "
+                f"{MANUAL}reference/change-history.md#objects-of-a-deleted-crd"
+            )
         yield UndoFinding(
             "the lost objects",
             FindingCause.OBJECTS_LOST,
@@ -85,7 +94,10 @@ def find_lost_objects_of_definitions(plan: Plan) -> Iterator[UndoFinding]:
 
 
 def _choose_best_listing(plan: Plan, deletion: HistoryEntry) -> HistoryEntry:
-    """A person's deletion can be recorded twice, each time with a listing and a timeout of its own."""
+    """Returns the entry of a CRD's deletion, preferring one that has listed all its objects.
+
+    A person's deletion can be recorded twice, each time with a listing and a timeout of its own.
+    """
     if deletion.objects_lost:
         for stored in plan.history.stored.values():
             is_complete = stored.entry.object_count is not None and not stored.entry.objects_lost
@@ -95,7 +107,7 @@ def _choose_best_listing(plan: Plan, deletion: HistoryEntry) -> HistoryEntry:
 
 
 def _count_copies(plan: Plan, definitions: Sequence[HistoryEntry]) -> Counter[str]:
-    """The number of copied objects, by the UID of their CRD. An earlier attempt may have more."""
+    """Counts the objects copied at each deletion (not at earlier attempts), by their CRD's UID."""
     times = {deletion.uid: deletion.at for deletion in definitions}
     counts: Counter[str] = Counter()
     for stored in plan.history.stored.values():
@@ -108,7 +120,7 @@ def _count_copies(plan: Plan, definitions: Sequence[HistoryEntry]) -> Counter[st
 def find_absent_services(
     context: Context, plan: Plan, steps: Sequence[UndoStep]
 ) -> Iterator[UndoFinding]:
-    """Says how to restore the Services outside the plan without which webhooks stay deleted."""
+    """Yields a failure for each absent Service that a skipped webhook needs, if it has no step."""
     services = set()
     for step in steps:
         for note in step.obstacles:
@@ -153,6 +165,8 @@ def find_silent_webhooks(
         yield UndoFinding(
             service.display_name,
             FindingCause.WEBHOOK_SILENT,
-            f"Service {service.namespaced_name} has no ready pod yet. Until it has, {format_truncated_list(sources, _MAX_LISTED)} can block requests for {format_truncated_list(sorted(kinds), _MAX_LISTED)}.",
+            f"Service {service.namespaced_name} has no ready pod yet. "
+            f"Until it has, {format_truncated_list(sources, _MAX_LISTED)} "
+            f"can block requests for {format_truncated_list(sorted(kinds), _MAX_LISTED)}.",
             f"To see its pods, run: {format_kubectl('-n', service.namespace, 'get', 'pods')}",
         )

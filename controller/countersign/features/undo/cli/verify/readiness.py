@@ -46,8 +46,9 @@ _MAX_LISTED: Final = 3
 
 class _Unready(NamedTuple):
     state: str
+    """What keeps the workload from being ready, such as "1 of 3 pods are available"."""
     workload: JsonObject
-    """Empty if it is gone, or cannot be read."""
+    """The live object. It is empty if the workload is gone, or cannot be read."""
 
 
 def list_unawaited(
@@ -89,7 +90,7 @@ def wait_for_readiness(
 
 
 def _list_restored(results: Sequence[StepResult]) -> list[UndoStep]:
-    """Returns the steps whose objects are as they were before, through this run or an earlier one."""
+    """Returns the steps whose objects this run or an earlier one has restored or reverted."""
     steps = []
     for result in results:
         step = result.planned
@@ -103,7 +104,7 @@ def _list_restored(results: Sequence[StepResult]) -> list[UndoStep]:
 def _find_needed_workloads(
     cluster: KubectlClient, steps: Sequence[UndoStep]
 ) -> list[ObjectLocation]:
-    """Returns the existing owners, and the existing workloads of Helm releases.
+    """Returns the existing workloads that own the steps' objects, or are in their Helm releases.
 
     A plan has them only while they are absent, so a repeated command would not wait for them.
     """
@@ -123,6 +124,7 @@ def _find_needed_workloads(
 
 
 def _find_suspended_jobs(steps: Sequence[UndoStep]) -> Iterator[UndoFinding]:
+    """Yields a finding that names the restored Jobs, which are suspended so as not to run again."""
     names = []
     for step in steps:
         if step.place.qualified_resource != "jobs.batch" or not step.deletions:
@@ -163,7 +165,7 @@ def _find_custom_resources(steps: Sequence[UndoStep], names: ObjectNames) -> Ite
 def _wait_for_workloads(
     context: Context, workloads: Sequence[ObjectLocation], timeout: timedelta
 ) -> Mapping[ObjectLocation, _Unready]:
-    """Returns those that are not ready in time. It prints each new count, and each new cause."""
+    """Polls the workloads, prints the progress, and returns those that are not ready in time."""
     deadline = time.monotonic() + timeout.total_seconds()
     next_explanation = time.monotonic() + _SECONDS_BETWEEN_EXPLANATIONS
     printed = set()
@@ -204,7 +206,7 @@ def _read_unready(
 def _read_causes(
     cluster: KubectlClient, unready: Mapping[ObjectLocation, _Unready]
 ) -> dict[ObjectLocation, str]:
-    """It leaves out the workloads for which Kubernetes gives no cause."""
+    """Returns why each workload is not ready, for those for which Kubernetes gives a reason."""
     by_namespace: dict[str, dict[ObjectLocation, JsonObject]] = {}
     for place in sorted(unready):
         if workload := unready[place].workload:
@@ -232,7 +234,7 @@ def _read_causes_in(
 
 
 def _list_if_possible(cluster: KubectlClient, resource: str, namespace: str) -> list[JsonObject]:
-    """These lists only explain, so an error must not end the wait."""
+    """Returns the objects, or none after an error: a missing explanation must not end the wait."""
     path = ObjectLocation("", "v1", resource, namespace, "").collection_path
     try:
         return list(list_all_pages(cluster, path))

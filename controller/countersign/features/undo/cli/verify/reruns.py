@@ -1,6 +1,7 @@
-"""Writes out the command that repeats this undo, for a remedy to end with.
+"""Builds the command with which a remedy ends, as after "To wait again, run:".
 
-It has no flag that answers a question, so it shows its plan and asks again.
+The command repeats the user's own, with the change that a `Rerun` (plan/notes.py) asks for, such as
+adding `--replace`. It has no flag that answers a question, so it shows its plan and asks again.
 """
 
 from collections.abc import Sequence
@@ -23,6 +24,7 @@ from countersign.kube.times import render_time, render_time_microseconds
 def format_rerun(
     context: Context, wanted: HistoryFilter, plan: Plan, verdict: UndoVerdict, rerun: Rerun
 ) -> str:
+    """Returns the `undo` command for those of the verdict's findings that have this `rerun`."""
     options = context.options
     words = _list_selection(wanted, options, plan)
     excepted = list(options.without)
@@ -68,7 +70,10 @@ def _list_selection(wanted: HistoryFilter, options: UndoOptions, plan: Plan) -> 
 
 
 def _format_since(since: datetime, plan: Plan) -> str:
-    """A duration would select less as time passes. Whole seconds do, unless they select more."""
+    """Returns `--since` as a timestamp, because a duration would select less as time passes.
+
+    The time is rounded down to a whole second, unless that could select more entries.
+    """
     second = since.replace(microsecond=0)
     if any(second <= stored.entry.at < since for stored in plan.history.stored.values()):
         return render_time_microseconds(since)
@@ -78,10 +83,11 @@ def _format_since(since: datetime, plan: Plan) -> str:
 def _name_conflicts(
     records: Sequence[DeletionRecord], plan: Plan, verdict: UndoVerdict, spared: Sequence[UndoStep]
 ) -> list[str]:
-    """Returns the names of the conflicts' deletions, or none if these do not stand alone.
+    """Returns the names of the deletions' entries for whose objects `--replace` is advised.
 
-    A PVC is replaced together with its workloads. An approved deletion, an update by Helm and an
-    owner would each select more.
+    The list is empty if those names might not select exactly these objects. A PVC is replaced
+    together with its workloads. An approved deletion, an update by Helm and an owner each select
+    more.
     """
     places = {finding.place for finding in verdict.failures if finding.rerun is Rerun.REPLACE}
     steps = [step for step in plan.steps if step.place in places]
@@ -96,10 +102,10 @@ def _name_conflicts(
 
 
 def _list_spared(plan: Plan, verdict: UndoVerdict) -> Sequence[UndoStep]:
-    """Returns the steps that `--replace` would change, although they were not named as conflicts.
+    """Returns the steps that a rerun with `--replace` must leave out.
 
-    The flag would also put an old Helm release beside its new installation, and it implies
-    `--into-existing`.
+    The flag would change them, although no finding advises that. Besides replacing objects, it puts
+    an old Helm release beside its new installation, and implies `--into-existing`.
     """
     advised = {finding.place: finding.rerun for finding in verdict.failures}
     spared = []

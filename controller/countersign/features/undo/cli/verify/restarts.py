@@ -1,4 +1,8 @@
-"""Finds the workloads whose pods may still have the values that `undo` has just replaced."""
+"""Finds the workloads whose pods may still have the values that `undo` has just replaced.
+
+A container reads its environment only when it starts, so reverting a ConfigMap or Secret may not
+reach it. The finding has the `kubectl rollout restart` commands, for the user to run.
+"""
 
 from collections.abc import Iterator, Sequence
 from contextlib import suppress
@@ -41,7 +45,10 @@ def find_stale_pods(cluster: KubectlClient, results: Sequence[StepResult]) -> li
 def _find_workloads_to_restart(
     cluster: KubectlClient, results: Sequence[StepResult]
 ) -> list[ObjectLocation]:
-    """It leaves out those that the user may not list."""
+    """Returns the running workloads that use restored values, and get no new pods from this undo.
+
+    Workloads that cannot be listed are left out.
+    """
     written = [each.planned for each in results if each.planned.writes and not each.has_failed]
     restored = {each.place for each in written if _changes_values(each)}
     restarted = {each.place for each in written if _starts_new_pods(each)}
@@ -63,6 +70,7 @@ def _find_workloads_to_restart(
 
 
 def _changes_values(step: UndoStep) -> bool:
+    """Whether the step writes a ConfigMap's or Secret's data, or resumes a restore that did."""
     if step.place.qualified_resource not in _REFERENCES.values() or not step.wanted:
         return False
     differs = any(step.wanted.get(each) != step.live.get(each) for each in VALUE_MAPS)
@@ -77,6 +85,7 @@ def _starts_new_pods(step: UndoStep) -> bool:
 
 
 def _list_references(tree: object, namespace: str) -> Iterator[ObjectLocation]:
+    """Yields the ConfigMaps and Secrets that a pod spec, or any part of one, refers to."""
     if isinstance(tree, list):
         for item in tree:
             yield from _list_references(item, namespace)

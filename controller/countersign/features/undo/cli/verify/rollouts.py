@@ -32,7 +32,7 @@ _STARTING: Final = ("ContainerCreating", "PodInitializing")
 
 
 def describe_unfinished_rollout(workload: JsonObject) -> str:
-    """Returns "" if the workload is ready."""
+    """Returns the state of a rollout, such as "1 of 3 pods are available", or "" if complete."""
     status = get_mapping(workload, "status")
     if not _is_observed(workload):
         return "Kubernetes has not processed its latest version yet"
@@ -56,7 +56,7 @@ def describe_unfinished_rollout(workload: JsonObject) -> str:
 
 
 def lacks_pods(workload: JsonObject) -> bool:
-    """Whether it should have pods, and has none yet. They need not be ready."""
+    """Whether the workload should have pods and has none yet, not even unready ones."""
     status = get_mapping(workload, "status")
     if workload["kind"] == "DaemonSet":
         is_wanted = status.get("desiredNumberScheduled") or not _is_observed(workload)
@@ -67,18 +67,24 @@ def lacks_pods(workload: JsonObject) -> bool:
 def find_cause(
     workload: JsonObject, pods: Sequence[JsonObject], warnings: Mapping[str, str]
 ) -> str:
-    """What Kubernetes gives as the cause of an unfinished rollout, or "" if it gives none.
+    """Returns Kubernetes' reason for an unfinished rollout, or "" if it gives none.
 
     `pods` are the workload's. `warnings` has the latest warning Event of each object, by its UID.
     """
     kubectl = format_kubectl("-n", get_namespace(workload))
     if get_mapping(workload, "spec").get("paused"):
-        return f"It is paused. To resume it, run: {kubectl} rollout resume deployment/{get_name(workload)}"
+        return (
+            "It is paused. "
+            f"To resume it, run: {kubectl} rollout resume deployment/{get_name(workload)}"
+        )
     if not _is_observed(workload):
         return ""
     unready = [pod for pod in pods if not _is_ready(pod) and not is_terminating(pod)]
     if blocking := _list_blocking_pods(workload, unready):
-        return f"A StatefulSet does not replace a broken pod of another revision. To replace it, run: {kubectl} delete pod {' '.join(blocking)}"
+        return (
+            "A StatefulSet does not replace a broken pod of another revision. "
+            f"To replace it, run: {kubectl} delete pod {' '.join(blocking)}"
+        )
     failure = _get_condition(workload, "ReplicaFailure")
     if failure.get("status") == "True":
         return _describe_reason(failure)
@@ -91,7 +97,7 @@ def find_cause(
 
 
 def index_warnings(events: Sequence[JsonObject]) -> dict[str, str]:
-    """The latest warning about each object, by its UID."""
+    """Returns the text of the latest warning Event of each object, by the object's UID."""
     warnings = {}
     for event in sorted(events, key=_get_event_time):
         if event.get("type") == "Warning":
@@ -104,13 +110,14 @@ def _get_event_time(event: JsonObject) -> str:
 
 
 def _is_observed(workload: JsonObject) -> bool:
+    """Whether the workload's controller has seen its latest spec."""
     observed: int = get_mapping(workload, "status").get("observedGeneration", 0)
     generation: int = get_mapping(workload, "metadata").get("generation", 1)
     return observed >= generation
 
 
 def _replaces_pods(workload: JsonObject) -> bool:
-    """Whether its controller replaces the pods when the template changes."""
+    """Whether the workload's controller replaces the pods when the template changes."""
     if workload["kind"] in ("ReplicaSet", "ReplicationController"):
         return False
     return get_string(workload, "spec", "updateStrategy", "type") != "OnDelete"
@@ -123,7 +130,10 @@ def _get_partition(workload: JsonObject) -> int:
 
 
 def _list_blocking_pods(workload: JsonObject, unready: Sequence[JsonObject]) -> list[str]:
-    """See https://kubernetes.io/docs/concepts/workloads/controllers/statefulset/#forced-rollback."""
+    """Names a StatefulSet's unready pods of another revision, which block it until deleted.
+
+    See https://kubernetes.io/docs/concepts/workloads/controllers/statefulset/#forced-rollback.
+    """
     if workload["kind"] != "StatefulSet":
         return []
     first_ordinal = get_mapping(workload, "spec", "ordinals").get("start", 0)
@@ -161,6 +171,6 @@ def _get_condition(document: JsonObject, condition_type: str) -> JsonObject:
 
 
 def _describe_reason(source: JsonObject) -> str:
-    """On one line, since a pod's author can influence the message."""
+    """Returns `reason: message`, on one line since a pod's author can influence the message."""
     text = f"{get_string(source, 'reason')}: {get_string(source, 'message')}"
     return " ".join(text.split()).strip(": ")

@@ -23,7 +23,7 @@ _SECONDS_FOR_CONTROLLERS: Final = 5
 
 
 def read_after_pause(context: Context, secrets: Collection[ObjectLocation]) -> LiveObjects:
-    """Returns the Secrets as they are once their controllers have had time to answer."""
+    """Returns the Secrets as they are once their controllers have had time to react."""
     if not secrets:
         return {}
     context.terminal.set_progress("Checking that the restored Secrets stay as they are ...")
@@ -34,9 +34,9 @@ def read_after_pause(context: Context, secrets: Collection[ObjectLocation]) -> L
 def verify_old_keys(
     cluster: KubectlClient, secret: UndoStep, found: JsonObject, plan: Sequence[UndoStep]
 ) -> UndoStep:
-    """Returns what is left to do of a restored Secret, which was `found` after the pause.
+    """Returns what is left to do of a restored Secret, given the live one after the pause.
 
-    Only its old keys count. Its controller may add others, and may change labels and annotations.
+    Only the copy's keys count. A controller may add others, and change labels and annotations.
     """
     old = get_mapping(secret.wanted, "data")
     live = get_mapping(found, "data")
@@ -50,7 +50,7 @@ def verify_old_keys(
 
 
 def _is_change_expected(cluster: KubectlClient, secret: UndoStep, plan: Sequence[UndoStep]) -> bool:
-    """Whether the user has consented to a new password, or add_ons.py expects one of an owner."""
+    """Whether the user has consented to a new password, or the owner renews it (add_ons.py)."""
     new_password = StepCause.GENERATES_PASSWORD.of(secret.place)
     if any(step.writes and new_password in (step.question, step.warning) for step in plan):
         return True

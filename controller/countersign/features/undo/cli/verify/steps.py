@@ -34,11 +34,13 @@ from countersign.kube.document import JsonObject, get_owner_uids, get_uid
 
 
 class StepResult(NamedTuple):
+    """A step as it was planned, and how applying it has gone."""
+
     planned: UndoStep
     remaining: UndoStep
     """What is left to do afterwards. Its obstacles say why the object is not as it was before."""
     has_failed: bool
-    """Whether it failed while the plan was applied."""
+    """Whether the step failed while the plan was applied."""
 
     @property
     def is_done(self) -> bool:
@@ -51,7 +53,11 @@ def verify_steps(
     failed: Mapping[ObjectLocation, UndoStep],
     unsettled: set[ObjectLocation],
 ) -> list[StepResult]:
-    """Returns the result of each step. The `unsettled` Secrets are read last (secrets.py)."""
+    """Returns the result of each step.
+
+    `failed` has the steps that could not be applied, with their obstacles. `unsettled` are the
+    Secrets that a controller may still change, which are read after a pause (secrets.py).
+    """
     cluster = context.cluster
     written = {each.place for each in steps if each.writes and each.changes} - failed.keys()
     live = dict(try_reading_live_objects(cluster, written - unsettled))
@@ -60,7 +66,7 @@ def verify_steps(
     results = []
     for step in steps:
         if step.action is UndoAction.FINISH and absent_owners & get_owner_uids(step.wanted):
-            # It still waits for its owner, so this run has done nothing to it.
+            # The object still waits for its owner, so this run has done nothing to it.
             remaining = failed.get(step.place, step)
             results.append(
                 StepResult(step.take(UndoAction.NOTHING), remaining, step.place in failed)
@@ -74,18 +80,19 @@ def verify_steps(
 
 
 def explain_obstacles(steps: Sequence[UndoStep], names: ObjectNames) -> Iterator[UndoFinding]:
-    """Yields a finding for each step that has obstacles. The last remedy is the most specific."""
+    """Yields a failure for each step that has obstacles."""
     skipped = [step for step in steps if step.obstacles and not step.place.namespace]
     for step in steps:
         if not step.obstacles:
             continue
         cause, _, detail = describe_notes(step.obstacles, names).partition(": ")
+        # Of the obstacles that have a remedy, the last is the most specific.
         obstacle = max(reversed(step.obstacles), key=lambda note: bool(note.cause.remedy))
         advice = obstacle.cause
         has_arguments = advice.rerun in (Rerun.BY_NAME, Rerun.EXCEPT)
         is_denied = advice is StepCause.PODS_DENIED
         if is_denied and any(changes_pod_security(other, step) for other in skipped):
-            advice = StepCause.WITH_NAMESPACE  # It has no remedy, since the namespace's is enough.
+            advice = StepCause.WITH_NAMESPACE  # No remedy: that of the namespace is enough.
         yield UndoFinding(
             names.describe(step.place),
             FindingCause.NOT_UNDONE,
@@ -128,7 +135,7 @@ def _verify_step(
 def _verify_fields(
     cluster: KubectlClient, step: UndoStep, found: JsonObject, plan: Sequence[UndoStep]
 ) -> UndoStep:
-    """Plans the step again, against the object that was `found` after the write.
+    """Plans the step again, against the object that was read after the write.
 
     A remaining difference is an obstacle, unless an autoscaler or a default has caused it.
     """

@@ -1,4 +1,9 @@
-"""Says, once, what a person needs to know about a deletion that finalizers hold."""
+"""Explains, in one finding, a deletion that cannot finish because finalizers hold it.
+
+For example, a database's operator is gone, so its custom resource stays terminating. Starting the
+operator would delete the data. The finding says which objects have copies, and which volumes are
+retained. A *doomed* object is not terminating yet, but its namespace is (read/terminating.py).
+"""
 
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from typing import Final
@@ -17,17 +22,23 @@ from countersign.kube.document import get_string
 from countersign.kube.words import format_truncated_list
 
 _MAX_LISTED: Final = 20
-_RUNBOOK_ADVICE: Final = f"The operator of the terminating objects deletes their data if it runs. If it is gone, do not start it, but follow {MANUAL}operations/stuck-deletion.md"
-_DOOMED_ADVICE: Final = "The operator of those objects will delete their data if it runs. If it is gone, do not start it, but wait until they are terminating."
+_RUNBOOK_ADVICE: Final = (
+    "The operator of the terminating objects deletes their data if it runs. "
+    f"If it is gone, do not start it, but follow {MANUAL}operations/stuck-deletion.md"
+)
+_DOOMED_ADVICE: Final = (
+    "The operator of those objects will delete their data if it runs. "
+    "If it is gone, do not start it, but wait until they are terminating."
+)
 
 
 def advise_on(held: Sequence[HeldObject]) -> str:
-    """The runbook ends only the deletions of terminating objects."""
+    """Returns advice to follow the runbook, or to wait: it works only for terminating objects."""
     return _DOOMED_ADVICE if all(found.is_doomed for found in held) else _RUNBOOK_ADVICE
 
 
 def explain_stuck_deletion(context: Context, held: Sequence[HeldObject]) -> UndoFinding:
-    """Raises KubectlError."""
+    """Returns the failure that lists the held objects and their volumes. Raises KubectlError."""
     doomed = [found for found in held if found.is_doomed]
     terminating = [found for found in held if not found.is_doomed]
     lines = []
@@ -42,7 +53,8 @@ def explain_stuck_deletion(context: Context, held: Sequence[HeldObject]) -> Undo
         lines += explain_blocked_deletions(context.cluster, documents)
         names = format_truncated_list(name_held_objects(doomed), _MAX_LISTED)
         lines.append(
-            f"Kubernetes will delete these objects with their namespace, and they have finalizers: {names}"
+            "Kubernetes will delete these objects with their namespace, "
+            f"and they have finalizers: {names}"
         )
     namespaces = {found.place.namespace for found in held if found.unreadable is None}
     lines += _format_rows(_describe_volumes(context.cluster, namespaces))
@@ -58,6 +70,7 @@ def _format_rows(rows: Mapping[str, Sequence[str]]) -> Iterator[str]:
 
 
 def _describe_copies(context: Context, held: Sequence[HeldObject]) -> dict[str, list[str]]:
+    """Returns the names of the held objects, under titles that say whether they have a copy."""
     seen = [found for found in held if found.unreadable is None]
     scope = build_scope({found.place.namespace for found in seen})
     entries = context.reader.read(scope).list_entries(scope)
@@ -74,7 +87,10 @@ def _describe_copies(context: Context, held: Sequence[HeldObject]) -> dict[str, 
 
 
 def _describe_volumes(cluster: KubectlClient, namespaces: Collection[str]) -> dict[str, list[str]]:
-    """Only their operator knows which PVCs are theirs, so it names all in their namespaces."""
+    """Returns the names of PVCs, under titles that say whether their volumes are retained.
+
+    Only the operator of the held objects knows which PVCs are theirs, so all in `namespaces` count.
+    """
     retained = []
     others = []
     try:

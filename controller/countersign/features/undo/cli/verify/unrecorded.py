@@ -1,4 +1,9 @@
-"""Finds out whether the user asks for people's deletions in a namespace where none are recorded."""
+"""Warns if the history may lack the deletions that the user has selected.
+
+An agent's deletions are always recorded. Those that people and pipelines make without approval are
+recorded only in namespaces with `recordDeletions: Always`. Elsewhere, an empty plan does not show
+that nothing was deleted, so `undo` must say that.
+"""
 
 from collections.abc import Collection, Iterator, Sequence
 
@@ -21,7 +26,10 @@ from countersign.kube.document import get_name, get_string_map
 def find_unrecorded_namespace(
     context: Context, history: History, wanted: HistoryFilter
 ) -> Iterator[UndoFinding]:
-    """Checks `--all-deletions`, and a `--by` that names no agent and has `-n` or `--since`."""
+    """Yields a failure if no selected namespace is recorded, and a warning if only some are.
+
+    It checks `--all-deletions`, and a `--by` that names no agent, with `-n` or `--since`.
+    """
     is_for_people = wanted.by or context.options.all_deletions
     if wanted.names or not (is_for_people and (wanted.namespace or wanted.since)):
         return
@@ -56,13 +64,14 @@ def find_unrecorded_namespace(
         "",
         FindingCause.NOT_IN_HISTORY,
         description,
-        f"Compare what is there with your own manifests or backups. See {MANUAL}operations/undo.md#record-every-deletion",
+        "Compare what is there with your own manifests or backups. "
+        f"See {MANUAL}operations/undo.md#record-every-deletion",
         is_failure=not has_some,
     )
 
 
 def select_unrecorded(context: Context, history: History, namespaces: set[str]) -> set[str]:
-    """Returns those of the namespaces that are known not to be always recorded."""
+    """Returns those of the namespaces that are known to lack `recordDeletions: Always`."""
     never = namespaces & list_unrecorded_namespaces(context.reader.store.own_namespace)
     doubtful = namespaces - never
     for name in namespaces:
@@ -99,7 +108,8 @@ def _find_what_is_recorded(
     if wanted.namespace:
         is_covered = not _select_uncovered(cluster, recording, [wanted.namespace])
         return is_covered, is_covered
-    # The live namespaces would not do, since an unrecorded one may be gone.
+    # Look for an environment that selects every namespace, and whose exclusions others cover.
+    # Checking the live namespaces is not enough, since an unrecorded one may be gone.
     has_all = any(
         not _select_uncovered(cluster, recording, set(environment.exclude) - never)
         for environment in recording
@@ -120,7 +130,11 @@ def _select_uncovered(
     *,
     in_doubt: bool = False,
 ) -> set[str]:
-    """With `in_doubt`, any selector may have matched a namespace that is gone."""
+    """Returns the namespaces among `names` that none of the environments covers.
+
+    A deleted namespace has no labels to match. With `in_doubt`, it counts as covered by every
+    environment that does not exclude it by name.
+    """
     kind = ObjectLocation("", "v1", "namespaces", "", "")
     places = {kind._replace(name=name) for name in names}
     found = read_collection(cluster, kind, places) if places else []
@@ -136,6 +150,7 @@ def _select_uncovered(
 
 
 def _is_agent(cluster: KubectlClient, name: str) -> bool:
+    """Whether `name` is that of an AgentIdentity, or a username that one of them matches."""
     documents = list_all_pages(cluster, f"{API_ROOT}/agentidentities")
     identities = list(map(parse_agent_identity, documents))
     if any(identity.meta.name == name.casefold() for identity in identities):

@@ -1,8 +1,8 @@
-"""The one value that says how an undo has gone, or how a dry run expects it to go.
+"""The verdict, which says how an undo has gone, or how a dry run expects it to go.
 
-The exit status and the last line follow from it. To add a finding, give `FindingCause` a member,
-and create an `UndoFinding`, with `is_failure` if it makes the status 1. Do that in gaps.py if the
-plan already shows it, so that a dry run reports it too. Otherwise do it in `judge` (judge.py).
+The exit status and the last line follow from its findings. To add one, give `FindingReason` a
+member, and create an `UndoFinding`. If the plan already shows the problem, collect the finding in
+`list_plan_findings`, so that a dry run reports it too, and otherwise in `judge` (both in judge.py).
 """
 
 from collections.abc import Sequence
@@ -15,10 +15,12 @@ from countersign.features.undo.history.entry import ObjectLocation
 
 class FindingReason(Enum):
     # A step (steps.py)
+    """The kinds of finding, grouped by the file that mainly reports them."""
+
     NOT_UNDONE = auto()
     STUCK = auto()
     """Finalizers hold a deletion, so steps are skipped (stuck.py)."""
-    # What stays lost even if every step succeeds (gaps.py)
+    # What stays lost even if every step succeeds (unrecoverable.py)
     NOT_IN_HISTORY = auto()
     NOT_COMPARED = auto()
     COPY_NOT_RESTORED = auto()
@@ -41,7 +43,7 @@ class FindingReason(Enum):
     NO_SERVICE = auto()
     WEBHOOK_SILENT = auto()
     UNDEPLOYED = auto()
-    """A Flux or Argo CD object had deployed it (deployed.py)."""
+    """What a Flux or Argo CD object had deployed is missing or unknown (deployed.py)."""
     # What the restored objects need (needs.py)
     NEED_ABSENT = auto()
     ABSENT_FROM_RELEASE = auto()
@@ -69,19 +71,21 @@ NEED_CAUSES: Final = (FindingCause.NEED_ABSENT, FindingCause.ABSENT_FROM_RELEASE
 
 
 class UndoFinding(NamedTuple):
+    """A failure, warning or hint for the user, with what to do about it."""
+
     subject: str
-    """The object that it concerns. It is empty if the finding concerns the whole run."""
+    """The names of the objects concerned, or "" if the finding concerns the whole run."""
     reason: FindingReason
     description: str
     remedy: str = ""
     is_failure: bool = False
-    """Whether it makes the exit status 1."""
+    """Whether the finding makes the exit status 1."""
     rerun: Rerun | None = None
     """The command with which the remedy ends."""
     place: ObjectLocation | None = None
-    """The object of a step. Its `description` is then the cause, which other steps may share."""
+    """The object of a step with obstacles. Steps with the same `description` are printed as one."""
     detail: str = ""
-    """What is particular to that step."""
+    """The part of the explanation that applies only to the step of `place`."""
     arguments: tuple[str, ...] = ()
     """The names that `Rerun.BY_NAME` and `Rerun.EXCEPT` put into the command."""
 
@@ -105,7 +109,7 @@ class UndoVerdict(NamedTuple):
     restored: int
     """The number of objects that were restored or reverted, or that would be."""
     deleted: int = 0
-    """Likewise for the objects that the selected changes had created."""
+    """The number of objects that the selected changes had created, and that the undo deletes."""
     unchanged: int = 0
     skipped: int = 0
     awaited: int = 0
@@ -123,8 +127,8 @@ class UndoVerdict(NamedTuple):
     def next_steps(self) -> list[UndoFinding]:
         """The findings whose remedies end the output.
 
-        A stuck deletion stands alone, since it causes other failures. Waiting for workloads comes
-        up only once everything else is mended.
+        A stuck deletion hides the other failures, since it leads to many of them. Waiting for
+        workloads is advised only if nothing else has failed.
         """
         urgent = [found for found in self.failures if found.cause is not FindingCause.NOT_READY]
         if not urgent:
