@@ -10,7 +10,7 @@ from typing import Final
 from countersign.features.undo.cli.context import UndoOptions
 from countersign.features.undo.cli.plan.notes import ALLOW_ONE
 from countersign.features.undo.cli.plan.planner import Plan
-from countersign.features.undo.cli.verify.verdict import FindingCause, UndoFinding
+from countersign.features.undo.cli.verify.verdict import FindingReason, UndoFinding
 from countersign.kube.words import format_truncated_list
 
 _MAX_LISTED: Final = 5
@@ -30,4 +30,4 @@ def warn_of_unclear_answers(options: UndoOptions, plan: Plan) -> Iterator[UndoFi
                 f"Warning: --allow {value!a} answers for {len(names)} objects: {listed}. "
                 f"To answer for only one, use {ALLOW_ONE}."
             )
-        yield UndoFinding(subject="", reason=FindingCause.UNCLEAR_ANSWER, description=description)
+        yield UndoFinding(subject="", reason=FindingReason.UNCLEAR_ANSWER, description=description)

@@ -14,7 +14,7 @@ from typing import Final, NamedTuple
 
 from countersign.cli.cluster.kubectl import KubectlError
 from countersign.features.undo.cli.context import Context
-from countersign.features.undo.cli.plan.notes import Rerun, StepCause
+from countersign.features.undo.cli.plan.notes import NoteReason, Rerun
 from countersign.features.undo.cli.plan.planner import Plan
 from countersign.features.undo.cli.read.coverage import (
     describe_failed_read,
@@ -27,7 +27,7 @@ from countersign.features.undo.cli.read.history_filter import HistoryFilter
 from countersign.features.undo.cli.select.evictions import LONGEST_RELEASE
 from countersign.features.undo.cli.select.selection import Selection, SelectionKind
 from countersign.features.undo.cli.verify.unrecorded import select_unrecorded
-from countersign.features.undo.cli.verify.verdict import FindingCause, UndoFinding
+from countersign.features.undo.cli.verify.verdict import FindingReason, UndoFinding
 from countersign.features.undo.history.cascades import LONGEST_PRUNE
 from countersign.features.undo.history.coverage import (
     ANY_NAMESPACE,
@@ -49,6 +49,12 @@ _POLL_INTERVAL: Final = 0.5  # seconds
 _POLLS: Final = 24  # enough for two renewals
 
 
+class MissedDeletions(NamedTuple):
+    findings: list[UndoFinding]
+    has_evidence: bool
+    """Whether it is known, for all of the selection's time, if the webhook was recording."""
+
+
 class _Window(NamedTuple):
     """A namespace, or ANY_NAMESPACE, and the period in which a gap matters there."""
 
@@ -65,12 +71,12 @@ class _Window(NamedTuple):
 
 
 def find_missed_deletions(
-    context: Context, wanted: HistoryFilter, selection: Selection, plan: Plan
-) -> tuple[list[UndoFinding], bool]:
+    context: Context, history_filter: HistoryFilter, selection: Selection, plan: Plan
+) -> MissedDeletions:
     """Returns a failure for each gap in the selection's windows, and warnings of other gaps."""
     selected = [change.entry for change in plan.changes if change.selected]
-    windows = list(_list_windows(wanted, selection, selected))
-    if wanted.is_for_all_time:
+    windows = list(_list_windows(history_filter, selection, selected))
+    if history_filter.is_for_all_time:
         # Only unfinished steps count. A new object that stays is never marked as undone, so a gap
         # near its creation would fail every later run.
         steps = (step for step in plan.steps if step.writes or step.obstacles)
@@ -79,66 +85,75 @@ def find_missed_deletions(
             _build_window(entry, entry.at - LONGEST_PRUNE, entry.at + LONGEST_PRUNE)
             for entry in pending
         ]
-    warned = list(_list_windows_for_warnings(wanted, plan))
+    warning_windows = list(_list_windows_for_warnings(history_filter, plan))
     copies = [entry for entry in selected if entry.always]
-    if not (windows or warned or copies):
-        return [], False
+    if not (windows or warning_windows or copies):
+        return MissedDeletions([], has_evidence=False)
     try:
         coverage = read_coverage(context)
     except KubectlError as error:
         description = describe_failed_read(error)
-        remedy = StepCause.ERROR.remedy
-        failure = UndoFinding("", FindingCause.READ_FAILED, description, remedy, True, Rerun.SAME)
-        return [failure] if _select_recorded(context, plan, windows) else [], False
+        remedy = NoteReason.ERROR.remedy
+        failure = UndoFinding("", FindingReason.READ_FAILED, description, remedy, True, Rerun.SAME)
+        findings = [failure] if _select_recorded(context, plan, windows) else []
+        return MissedDeletions(findings, has_evidence=False)
     if not (coverage.served or coverage.gaps):
-        return [], False
-    if not wanted.is_for_all_time:  # An agent's changes are also recorded without `Always`.
+        return MissedDeletions([], has_evidence=False)
+    if not history_filter.is_for_all_time:  # An agent's changes are recorded without `Always`.
         windows = _select_recorded(context, plan, windows)
     remedy = "Objects may be missing, so compare the result with your own manifests or backups."
-    if not wanted.names:
+    if not history_filter.names:
         remedy += " If the accident began after that gap, give its time with --since."
     findings = [
-        UndoFinding("", FindingCause.MAY_BE_MISSED, sentence, remedy, is_failure=True)
+        UndoFinding("", FindingReason.MAY_BE_MISSED, sentence, remedy, is_failure=True)
         for sentence in describe_gaps(_wait_for_gaps(context, coverage, windows))
     ]
     others = describe_latest_gaps(
-        coverage, context.now, lambda gap: _is_within(warned, gap) and not _is_within(windows, gap)
+        coverage,
+        context.now,
+        lambda gap: _is_within(warning_windows, gap) and not _is_within(windows, gap),
     )
     remedy = "If that time matters, compare the result with your own manifests or backups."
-    if wanted.names:
+    if history_filter.names:
         remedy = (
             "If a newer version was deleted in that time, it is lost, so check the restored one."
         )
     findings += [
-        UndoFinding("", FindingCause.MAY_BE_MISSED, f"Warning: {sentence}", remedy)
+        UndoFinding("", FindingReason.MAY_BE_MISSED, f"Warning: {sentence}", remedy)
         for sentence in others
     ]
     periods = [window.period for window in windows]
     periods += [Period(entry.at, entry.at) for entry in copies]
     is_beside_approval = any(entry.is_beside_approval for entry in copies)
-    return findings, all(map(coverage.is_known, periods)) and not is_beside_approval
+    has_evidence = all(map(coverage.is_known, periods)) and not is_beside_approval
+    return MissedDeletions(findings, has_evidence)
 
 
 def _list_windows(
-    wanted: HistoryFilter, selection: Selection, selected: Sequence[HistoryEntry]
+    history_filter: HistoryFilter, selection: Selection, selected: Sequence[HistoryEntry]
 ) -> Iterator[_Window]:
     """Yields where and when a deletion without an entry would belong to the selection."""
-    if wanted.since and not wanted.names:
-        yield _Window(wanted.namespace or ANY_NAMESPACE, Period(wanted.since, FOREVER))
+    if history_filter.since and not history_filter.names:
+        yield _Window(
+            history_filter.namespace or ANY_NAMESPACE, Period(history_filter.since, FOREVER)
+        )
     # A namespace that was approved as restorable needs no window: its deletion waits until the
     # copies are stored, and its inventory shows which are missing.
-    waited = set()
+    promised_uids = set()
     for record in selection.records:
         if record.is_namespace and record.scope and record.scope.promised:
-            waited.add(record.target_uid)
-        if selection.kind is SelectionKind.DISKS and record.target.namespace in wanted.names:
+            promised_uids.add(record.target_uid)
+        if (
+            selection.kind is SelectionKind.DISKS
+            and record.target.namespace in history_filter.names
+        ):
             period = Period(record.approved - LONGEST_RELEASE, record.approved)
             yield _Window(record.target.namespace, period)
     for entry in {*selected, *selection.causes}:
-        if entry.operation != DELETE or waited & {entry.uid, entry.namespace_uid}:
+        if entry.operation != DELETE or promised_uids & {entry.uid, entry.namespace_uid}:
             continue
         parts = selection.cascades.expand([entry])
-        if entry.place.qualified_resource == "namespaces":
+        if entry.place.is_namespace:
             # A tool may have deleted its contents first, one by one.
             parts += [cause for cause in selection.causes if cause.namespace_uid == entry.uid]
         # A lone deletion needs no window, but a custom resource's dependents may all be missing.
@@ -152,12 +167,12 @@ def _list_windows(
         yield window._replace(margin=LONGEST_PRUNE)
 
 
-def _list_windows_for_warnings(wanted: HistoryFilter, plan: Plan) -> Iterator[_Window]:
+def _list_windows_for_warnings(history_filter: HistoryFilter, plan: Plan) -> Iterator[_Window]:
     """Yields all time for a filter without `--since`, or the time since each named deletion."""
-    if wanted.is_for_all_time:
-        yield _Window(wanted.namespace or ANY_NAMESPACE, Period(BEGINNING, FOREVER))
+    if history_filter.is_for_all_time:
+        yield _Window(history_filter.namespace or ANY_NAMESPACE, Period(BEGINNING, FOREVER))
     for step in plan.steps:
-        if wanted.names and step.writes and step.deletions:
+        if history_filter.names and step.writes and step.deletions:
             entry = step.deletions[-1].entry
             yield _build_window(entry, entry.at, FOREVER)
 
@@ -173,8 +188,8 @@ def _is_within(windows: Sequence[_Window], gap: Gap) -> bool:
 def _select_recorded(context: Context, plan: Plan, windows: Sequence[_Window]) -> list[_Window]:
     """Returns the windows whose namespaces may have `recordDeletions: Always`."""
     names = {window.namespace for window in windows} - {ANY_NAMESPACE}
-    others = select_unrecorded(context, plan.history, names)
-    return [window for window in windows if window.namespace not in others]
+    unrecorded = select_unrecorded(context, plan.history, names)
+    return [window for window in windows if window.namespace not in unrecorded]
 
 
 def _wait_for_gaps(context: Context, first: Coverage, windows: Sequence[_Window]) -> list[Gap]:

@@ -14,14 +14,14 @@ from countersign.api.pod_kinds import BUILT_IN_POD_KINDS
 from countersign.api.protected_kinds import may_have_operator
 from countersign.api.types import GroupResource
 from countersign.features.undo.cli.context import Context
-from countersign.features.undo.cli.plan.notes import StepCause, describe_notes
+from countersign.features.undo.cli.plan.notes import NoteReason, describe_notes
 from countersign.features.undo.cli.plan.planner import Plan
 from countersign.features.undo.cli.plan.step import UndoAction, UndoStep
 from countersign.features.undo.cli.read.claims import get_volume_name
 from countersign.features.undo.cli.read.history_filter import HistoryFilter
 from countersign.features.undo.cli.read.object_names import ObjectNames
 from countersign.features.undo.cli.read.records import DeletionRecord
-from countersign.features.undo.cli.verify.verdict import FindingCause, UndoFinding
+from countersign.features.undo.cli.verify.verdict import FindingReason, UndoFinding
 from countersign.kube.document import trace_owners
 from countersign.kube.words import format_truncated_list
 
@@ -30,14 +30,14 @@ _REMEDY: Final = "Check the data, and restore it from your own backups if it is 
 
 
 def find_data_left_to_controllers(
-    context: Context, wanted: HistoryFilter, plan: Plan
+    context: Context, history_filter: HistoryFilter, plan: Plan
 ) -> Iterator[UndoFinding]:
     """Yields findings for the deleted custom resources whose controllers may have erased data.
 
     An object with a finalizer is a failure if the user named it or reviewers approved its deletion,
     and none of its workloads or disks returns. Otherwise it gets at most a warning.
     """
-    returning = list(filter(_returns, plan.steps))
+    returning = list(filter(_is_restored, plan.steps))
     owners = _find_owners_of_workloads_and_disks(returning, context.records)
     names_by_failure: dict[bool, list[str]] = defaultdict(list)
     exempt = context.reader.store.exempt_finalizers
@@ -45,15 +45,17 @@ def find_data_left_to_controllers(
         if not list_protecting_finalizers(_get_kind(step), step.deleted_copy, exempt):
             continue
         name = plan.names.describe(step.place)
-        is_failure = owners.isdisjoint(step.old_uids) and _is_target(step, wanted, context.records)
-        if _returns(step):
+        is_failure = owners.isdisjoint(step.old_uids) and _is_target(
+            step, history_filter, context.records
+        )
+        if _is_restored(step):
             names_by_failure[is_failure].append(name)
-        elif is_failure and StepCause.WOULD_RUN_AGAIN in step.causes:
+        elif is_failure and NoteReason.WOULD_RUN_AGAIN in step.note_reasons:
             description = (
                 f"Neither {name} nor its data returns, "
                 "and its controller may have deleted that data."
             )
-            yield UndoFinding(name, FindingCause.DATA_LOST, description, _REMEDY, is_failure)
+            yield UndoFinding(name, FindingReason.DATA_LOST, description, _REMEDY, is_failure)
 
     for is_failure, names in sorted(names_by_failure.items()):
         subject = format_truncated_list(sorted(names), _MAX_LISTED)
@@ -63,10 +65,10 @@ def find_data_left_to_controllers(
             "Its controller may have deleted what it stood for, such as a cloud database, "
             "and may create an empty one."
         )
-        yield UndoFinding(subject, FindingCause.ONLY_MANIFEST, description, _REMEDY, is_failure)
+        yield UndoFinding(subject, FindingReason.ONLY_MANIFEST, description, _REMEDY, is_failure)
     if any(map(_is_disk, returning)) and any(_may_manage_disks(step, owners) for step in returning):
         description = "Warning: a disk returns as its operator left it, which may be empty."
-        yield UndoFinding("", FindingCause.OPERATED_DISK, description, _REMEDY)
+        yield UndoFinding("", FindingReason.OPERATED_DISK, description, _REMEDY)
 
 
 def list_warnings_of_steps(steps: Sequence[UndoStep], names: ObjectNames) -> Iterator[UndoFinding]:
@@ -74,7 +76,7 @@ def list_warnings_of_steps(steps: Sequence[UndoStep], names: ObjectNames) -> Ite
         if step.warning:
             name = names.describe(step.place)
             description = f"Warning for {name}: {describe_notes([step.warning], names)}."
-            yield UndoFinding(name, FindingCause.ADD_ON, description)
+            yield UndoFinding(name, FindingReason.ADD_ON, description)
 
 
 def warn_of_reverted_values(steps: Sequence[UndoStep], names: ObjectNames) -> Iterator[UndoFinding]:
@@ -89,7 +91,7 @@ def warn_of_reverted_values(steps: Sequence[UndoStep], names: ObjectNames) -> It
         )
         yield UndoFinding(
             subject=subject,
-            reason=FindingCause.ONLY_VALUES,
+            reason=FindingReason.ONLY_VALUES,
             description=description,
             remedy=_REMEDY,
         )
@@ -107,7 +109,7 @@ def _may_manage_disks(step: UndoStep, owners: set[str]) -> bool:
     return kind in DATA_OWNERS or not owners.isdisjoint(step.old_uids)
 
 
-def _returns(step: UndoStep) -> bool:
+def _is_restored(step: UndoStep) -> bool:
     """Whether the step restores a deleted object.
 
     An object that is already back counts too, since its data is just as gone.
@@ -121,10 +123,12 @@ def _is_disk(step: UndoStep) -> bool:
     return step.is_claim and bool(get_volume_name(step.deleted_copy))
 
 
-def _is_target(step: UndoStep, wanted: HistoryFilter, records: Sequence[DeletionRecord]) -> bool:
+def _is_target(
+    step: UndoStep, history_filter: HistoryFilter, records: Sequence[DeletionRecord]
+) -> bool:
     """Whether the user has named the object, or its deletion was approved or has a record."""
     entries = [deletion.entry for deletion in step.deletions]
-    if wanted.names and any(map(wanted.matches_entry, entries)):
+    if history_filter.names and any(map(history_filter.matches_entry, entries)):
         return True
     has_record = any(record.target_uid in step.old_uids for record in records)
     return has_record or any(entry.is_approved for entry in entries)

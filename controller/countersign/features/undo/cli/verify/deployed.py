@@ -32,7 +32,7 @@ from countersign.features.undo.cli.read.presence import (
     select_present,
 )
 from countersign.features.undo.cli.read.recorded_kinds import RecordedKinds
-from countersign.features.undo.cli.verify.verdict import FindingCause, UndoFinding
+from countersign.features.undo.cli.verify.verdict import FindingReason, UndoFinding
 from countersign.features.undo.history.cascades import LONGEST_PRUNE
 from countersign.features.undo.history.entry import DELETE, HistoryEntry, ObjectLocation
 from countersign.features.undo.history.kinds import (
@@ -110,7 +110,7 @@ def _compare_release(
         f"which {plan.names.describe(deletion.place)} had deployed."
     )
     yield UndoFinding(
-        release, FindingCause.UNDEPLOYED, description, _advise(nearby, deletion), is_failure=True
+        release, FindingReason.UNDEPLOYED, description, _advise(nearby, deletion), is_failure=True
     )
 
 
@@ -127,14 +127,16 @@ def _compare_inventory(
     if listed is None:
         yield UndoFinding(
             owner,
-            FindingCause.UNDEPLOYED,
+            FindingReason.UNDEPLOYED,
             f"undo cannot tell what {owner} had deployed, because its status lists nothing.",
             f"To see what else was deleted, run: {format_command('undo')}",
             is_failure=True,
         )
         return
     planned = {step.place.key for step in plan.steps}
-    places = [place for place in listed if place.key not in planned and _lasts(context, place)]
+    places = [
+        place for place in listed if place.key not in planned and _should_exist(context, place)
+    ]
     namespaces = {place.effective_namespace for place in places}
     history = context.reader.widen(plan.history, build_scope(namespaces))
     nearby = _list_deletions_near(history, namespaces, deletion.at)
@@ -146,10 +148,10 @@ def _compare_inventory(
         description = (
             f"Missing, or created again without its data: {names}, which {owner} had deployed."
         )
-        lost_names = {place.key for place in lost}
-        copies = [entry for entry in nearby if entry.place.key in lost_names]
+        lost_keys = {place.key for place in lost}
+        copies = [entry for entry in nearby if entry.place.key in lost_keys]
         remedy = _advise(copies, deletion)
-        yield UndoFinding(names, FindingCause.UNDEPLOYED, description, remedy, is_failure=True)
+        yield UndoFinding(names, FindingReason.UNDEPLOYED, description, remedy, is_failure=True)
 
 
 def _find_unreadable(owner: str, live: LiveObjects) -> Iterator[UndoFinding]:
@@ -162,7 +164,7 @@ def _find_unreadable(owner: str, live: LiveObjects) -> Iterator[UndoFinding]:
     remedy = READ_AGAIN if has_failed else "Ask a cluster administrator to check that they exist."
     yield UndoFinding(
         names,
-        FindingCause.READ_FAILED,
+        FindingReason.READ_FAILED,
         description,
         remedy,
         is_failure=has_failed,
@@ -180,8 +182,8 @@ def _list_inventory(kinds: ServedKinds, deleted: JsonObject) -> list[ObjectLocat
         fields = ("namespace", "name", "group", "kind", "version")
         references.append([get_string(item, field) for field in fields])
     for item in get_list(status, "inventory", "entries"):  # Flux writes `__` for a colon.
-        namespace, _, rest = get_string(item, "id").partition("_")
-        match rest.rsplit("_", 2):
+        namespace, _, name_group_kind = get_string(item, "id").partition("_")
+        match name_group_kind.rsplit("_", 2):
             case [name, group, kind]:
                 version = get_string(item, "v")
                 references.append([namespace, name.replace("__", ":"), group, kind, version])
@@ -193,7 +195,7 @@ def _list_inventory(kinds: ServedKinds, deleted: JsonObject) -> list[ObjectLocat
     return list(filter(is_valid_place, places))
 
 
-def _lasts(context: Context, place: ObjectLocation) -> bool:
+def _should_exist(context: Context, place: ObjectLocation) -> bool:
     """Whether the object should still exist: it is not short-lived, and not named by `--except`."""
     runs_once = would_creation_start_backup_or_job(place)
     is_short_lived = runs_once or place.qualified_resource in RECREATED_BY_CONTROLLERS
@@ -213,11 +215,11 @@ def _select_lost(
     claims = [present[place] for place in present if place.qualified_resource == CLAIMS]
     volumes = read_volumes(context.cluster, map(get_volume_name, claims))
     lost = []
-    for place, found in live.items():
-        if is_deleted(found):
+    for place, state in live.items():
+        if is_deleted(state):
             lost.append(place)
-        elif isinstance(found, Present) and place.qualified_resource in (CLAIMS, "namespaces"):
-            holder = volumes.get(get_volume_name(found.document), found.document)
+        elif isinstance(state, Present) and place.qualified_resource in (CLAIMS, "namespaces"):
+            holder = volumes.get(get_volume_name(state.document), state.document)
             if not (place.key in restored or _existed_at(holder, deleted_at)):
                 lost.append(place)
     return lost

@@ -19,7 +19,7 @@ from countersign.features.undo.cli.read.live import try_reading_live_objects
 from countersign.features.undo.cli.read.presence import Unreadable, is_alive
 from countersign.features.undo.cli.read.records import DeletionRecord
 from countersign.features.undo.cli.verify.needs import explain_unknown_needs
-from countersign.features.undo.cli.verify.verdict import FindingCause, UndoFinding
+from countersign.features.undo.cli.verify.verdict import FindingReason, UndoFinding
 from countersign.features.undo.history.entry import HistoryEntry, ObjectLocation
 from countersign.features.undo.history.kinds import CLAIMS
 from countersign.features.undo.history.validation import is_valid_place
@@ -59,15 +59,15 @@ def find_empty_stateful_sets(context: Context, plan: Plan) -> list[UndoFinding]:
     lost: defaultdict[ObjectLocation, list[str]] = defaultdict(list)
     unreadable = {}
     for claim in claims:
-        found = live[claim.place]
-        if isinstance(found, Unreadable):
-            unreadable[Need(claim.place, claim.deletion.place, Relation.PODS)] = found
-        elif not is_alive(found) or _is_empty_successor(claim, found.document, context.records):
+        state = live[claim.place]
+        if isinstance(state, Unreadable):
+            unreadable[Need(claim.place, claim.deletion.place, Relation.PODS)] = state
+        elif not is_alive(state) or _is_empty_successor(claim, state.document, context.records):
             lost[claim.deletion.place].append(claim.place.namespaced_name)
     findings = [
         UndoFinding(
             plan.names.describe(place),
-            FindingCause.DATA_LOST,
+            FindingReason.DATA_LOST,
             f"The replicas of {plan.names.describe(place)} start empty, "
             "because the PVCs that they used are gone, and this undo does not restore them: "
             f"{format_truncated_list(names, _MAX_LISTED)}.",

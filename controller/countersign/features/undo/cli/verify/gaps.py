@@ -16,14 +16,14 @@ from countersign.features.undo.cli.plan.contents import (
     find_claims_without_entries,
     list_objects_without_copies,
 )
-from countersign.features.undo.cli.plan.notes import StepCause
+from countersign.features.undo.cli.plan.notes import NoteReason
 from countersign.features.undo.cli.plan.planner import Plan
 from countersign.features.undo.cli.plan.step import UndoAction, UndoStep
 from countersign.features.undo.cli.read.live import try_reading_live_objects
 from countersign.features.undo.cli.read.presence import select_present
 from countersign.features.undo.cli.read.records import DeletionRecord, RecordKind
 from countersign.features.undo.cli.select.selection import Selection
-from countersign.features.undo.cli.verify.verdict import FindingCause, UndoFinding
+from countersign.features.undo.cli.verify.verdict import FindingReason, UndoFinding
 from countersign.features.undo.history.entry import HistoryEntry
 from countersign.features.undo.history.kinds import get_token_account_uid
 from countersign.kube.document import get_string, get_uid
@@ -41,7 +41,7 @@ def find_gaps(
     `records` are all deletion records. `evicted` are the users whose entries were evicted.
     """
     return [
-        *_find_gaps_in_history(selection, records, evicted),
+        *_find_missing_entries(selection, records, evicted),
         *_find_unrestored_copies(steps),
         *_find_lost_contents(steps),
         *_find_new_load_balancers(steps),
@@ -63,25 +63,27 @@ def find_successors_without_copies(
         if get_uid(live) not in ("", uids[place]):
             yield UndoFinding(
                 place.display_name,
-                FindingCause.NOT_COMPARED,
+                FindingReason.NOT_COMPARED,
                 f"Warning: a newer object has the name of {place.display_name}, "
                 "and this deletion has left no copy of the old one.",
                 "Compare it with your own manifests or backups.",
             )
 
 
-def _find_gaps_in_history(
+def _find_missing_entries(
     selection: Selection, records: Sequence[DeletionRecord], evicted: Sequence[str]
 ) -> Iterator[UndoFinding]:
     for record in selection.records:
         if record.lost:
             description = f"Missing from the history: {'; '.join(record.lost)}"
             remedy = "Restore what the history lacks from your own manifests or backups."
-            yield UndoFinding("", FindingCause.NOT_IN_HISTORY, description, remedy, is_failure=True)
+            yield UndoFinding(
+                "", FindingReason.NOT_IN_HISTORY, description, remedy, is_failure=True
+            )
     for user in evicted:
         yield UndoFinding(
             "",
-            FindingCause.EVICTED,
+            FindingReason.EVICTED,
             f"The history was full, and has evicted copies of what {user} deleted or changed.",
             "Objects may be missing, so compare the result with your own manifests or backups.",
             is_failure=True,
@@ -91,7 +93,7 @@ def _find_gaps_in_history(
         if has_missed_claims or not _has_default_account(selection.cascades.expand([namespace])):
             yield UndoFinding(
                 namespace.place.display_name,
-                FindingCause.PARTIAL_NAMESPACE,
+                FindingReason.PARTIAL_NAMESPACE,
                 f"The history has only a part of what was in namespace {namespace.place.name}.",
                 "Apply the rest from your own manifests or backups. "
                 f"`{format_command('undo')}` lists any further disks.",
@@ -121,10 +123,10 @@ def _find_unrestored_copies(steps: Sequence[UndoStep]) -> Iterator[UndoFinding]:
                 words.append("--replace")
             remedy = f"To restore this copy, run: {format_command(*words)}"
             if step.revision and "--replace" in words:
-                remedy = StepCause.REINSTALLED.remedy
+                remedy = NoteReason.REINSTALLED.remedy
             yield UndoFinding(
                 f"{step.place.display_name} of {format_time(deletion.entry.at)}",
-                FindingCause.COPY_NOT_RESTORED,
+                FindingReason.COPY_NOT_RESTORED,
                 f"Not restored: {step.place.display_name} "
                 f"as it was deleted at {format_time(deletion.entry.at)}. {why}",
                 remedy,
@@ -137,7 +139,7 @@ def _find_lost_contents(steps: Sequence[UndoStep]) -> Iterator[UndoFinding]:
     for step in filter(_is_dead_token, steps):
         yield UndoFinding(
             step.place.display_name,
-            FindingCause.DEAD_TOKEN,
+            FindingReason.DEAD_TOKEN,
             f"The old token in Secret {step.place.namespaced_name} no longer works.",
             "Kubernetes writes a new token into the restored Secret: "
             "give that to whatever logged in with the old one.",
@@ -146,7 +148,7 @@ def _find_lost_contents(steps: Sequence[UndoStep]) -> Iterator[UndoFinding]:
     for data in _list_outside_data(steps):
         yield UndoFinding(
             data,
-            FindingCause.DATA_LOST,
+            FindingReason.DATA_LOST,
             f"This undo does not restore the data of {data}, "
             "and cannot tell whether its operator has deleted that.",
             "Check the data, and restore it from your own backups if it is gone.",
@@ -163,7 +165,7 @@ def _find_new_load_balancers(steps: Sequence[UndoStep]) -> Iterator[UndoFinding]
         if wanted_type == "LoadBalancer" and (changes_type or step.action is UndoAction.RESTORE):
             yield UndoFinding(
                 step.place.display_name,
-                FindingCause.NEW_ADDRESS,
+                FindingReason.NEW_ADDRESS,
                 f"Warning: Service {step.place.namespaced_name} gets a new load balancer, "
                 "which may have another address.",
                 "Update the DNS records and firewall rules that have the old one.",
@@ -183,12 +185,12 @@ def _find_unsaved_metadata(
         for part in record.omitted or ():
             description = f"Too large to be saved: {part}"
             remedy = "Add what was too large yourself, before you apply any manifest."
-            yield UndoFinding("", FindingCause.METADATA_LOST, description, remedy, is_failure=True)
+            yield UndoFinding("", FindingReason.METADATA_LOST, description, remedy, is_failure=True)
         # A record without `omitted` gets only a warning: the PVC may have had nothing but labels.
         if record.kind is RecordKind.RELEASED and record.omitted is None:
             yield UndoFinding(
                 f"the annotations and requested size of PVC {record.display_name}",
-                FindingCause.BARE_CLAIM,
+                FindingReason.BARE_CLAIM,
                 f"An older version retained PVC {record.display_name}, "
                 "and did not save its annotations, owner or requested size.",
                 "Add its annotations before you apply any manifest. "

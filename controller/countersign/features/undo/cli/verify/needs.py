@@ -21,7 +21,7 @@ from countersign.features.undo.cli.plan.planner import Plan
 from countersign.features.undo.cli.plan.step import UndoStep
 from countersign.features.undo.cli.read.history import build_scope
 from countersign.features.undo.cli.read.kinds import ServedKinds
-from countersign.features.undo.cli.verify.verdict import FindingCause, UndoFinding
+from countersign.features.undo.cli.verify.verdict import FindingReason, UndoFinding
 from countersign.features.undo.history.entry import ObjectLocation
 from countersign.features.undo.history.kinds import DEFINITIONS
 from countersign.kube.words import format_truncated_list
@@ -86,8 +86,8 @@ def _explain_releases(plan: Plan, needs: Sequence[Need]) -> Iterator[UndoFinding
     by_release: defaultdict[str, list[Need]] = defaultdict(list)
     for need in needs:
         by_release[need.release].append(need)
-    for release, own in by_release.items():
-        if any(need.place in plan.left_deleted for need in own):
+    for release, release_needs in by_release.items():
+        if any(need.place in plan.left_deleted for need in release_needs):
             remedy = (
                 'Ask the person named under "Left deleted" before anybody deploys '
                 f"the release {release} again, because that would reverse their deletion."
@@ -99,12 +99,12 @@ def _explain_releases(plan: Plan, needs: Sequence[Need]) -> Iterator[UndoFinding
                 "Do not repair it with yours, "
                 "because Helm acts on stored revisions that the namespace's users can write."
             )
-        for is_required in sorted({need.is_required for need in own}):
-            places = [need.place for need in own if need.is_required == is_required]
+        for is_required in sorted({need.is_required for need in release_needs}):
+            places = [need.place for need in release_needs if need.is_required == is_required]
             names = ", ".join(map(plan.names.describe, places))
             yield UndoFinding(
                 "",
-                FindingCause.ABSENT_FROM_RELEASE,
+                FindingReason.ABSENT_FROM_RELEASE,
                 f"{_get_heading(is_required)} {names}, which the Helm release {release} lists.",
                 remedy if is_required else "",
                 is_failure=is_required,
@@ -121,25 +121,27 @@ def _explain_objects(context: Context, plan: Plan, needs: Sequence[Need]) -> Ite
     for place in sorted(
         by_object, key=lambda place: (place.qualified_resource != DEFINITIONS, place)
     ):
-        own = by_object[place]
-        first = own[0]
+        object_needs = by_object[place]
+        first = object_needs[0]
         users = {
-            plan.names.describe(need.needed_by) for need in own if need.relation is first.relation
+            plan.names.describe(need.needed_by)
+            for need in object_needs
+            if need.relation is first.relation
         }
         relation = _RELATIONS[first.relation].format(
             format_truncated_list(sorted(users), _MAX_LISTED)
         )
-        is_required = any(need.is_required for need in own)
+        is_required = any(need.is_required for need in object_needs)
         remedy = remedies[first]
         # An ownerReference or a CRD's object proves that it existed. A pod template does not.
-        if remedy == _FROM_MANIFESTS and all(need.relation in _UNPROVEN for need in own):
+        if remedy == _FROM_MANIFESTS and all(need.relation in _UNPROVEN for need in object_needs):
             remedy = _CANNOT_TELL
-            if _has_complete_record(plan, place):
+            if _is_known_not_to_have_existed(plan, place):
                 is_required = False
                 remedy = _NEVER_EXISTED
         yield UndoFinding(
             plan.names.describe(place),
-            FindingCause.NEED_ABSENT,
+            FindingReason.NEED_ABSENT,
             f"{_get_heading(is_required)} {plan.names.describe(place)}, {relation}.",
             remedy,
             is_failure=is_required,
@@ -147,7 +149,7 @@ def _explain_objects(context: Context, plan: Plan, needs: Sequence[Need]) -> Ite
         )
 
 
-def _has_complete_record(plan: Plan, place: ObjectLocation) -> bool:
+def _is_known_not_to_have_existed(plan: Plan, place: ObjectLocation) -> bool:
     """Whether the history would have an entry for the object if it had existed, and has none.
 
     If a namespace's deletion was approved, each object in it is deleted only once it is recorded.
@@ -185,7 +187,7 @@ def _explain_failed_reads(unmet: UnmetNeeds) -> Iterator[UndoFinding]:
         names = format_truncated_list(unread, _MAX_LISTED)
         yield UndoFinding(
             names,
-            FindingCause.READ_FAILED,
+            FindingReason.READ_FAILED,
             f"The restored objects need {names}, which cannot be read: {error.removesuffix('.')}.",
             READ_AGAIN,
             is_failure=any(need.is_required for need in needs),
@@ -195,14 +197,14 @@ def _explain_failed_reads(unmet: UnmetNeeds) -> Iterator[UndoFinding]:
 
 def _explain_unchecked(unmet: UnmetNeeds) -> Iterator[UndoFinding]:
     """Yields warnings of the needs that RBAC hides, and of Helm releases that were not checked."""
-    denied = [need for need, found in unmet.unreadable.items() if found.is_denied]
+    denied = [need for need, failure in unmet.unreadable.items() if failure.is_denied]
     # Most people may not read a ClusterRole, and most bindings name a built-in one.
     needs = [need for need in denied if need.relation is not Relation.ROLE]
     if unreadable := sorted({need.place.display_name for need in needs}):
         names = format_truncated_list(unreadable, _MAX_LISTED)
         yield UndoFinding(
             names,
-            FindingCause.NEED_NOT_CHECKED,
+            FindingReason.NEED_NOT_CHECKED,
             "Warning: the restored objects need these, "
             f"which undo could not read with your credentials: {names}.",
             "Ask a cluster administrator to check that they exist.",
@@ -210,7 +212,7 @@ def _explain_unchecked(unmet: UnmetNeeds) -> Iterator[UndoFinding]:
     for release in unmet.unstored:
         yield UndoFinding(
             release,
-            FindingCause.NEED_NOT_CHECKED,
+            FindingReason.NEED_NOT_CHECKED,
             f"Not checked: the restored objects are part of the Helm release {release}, "
             "of which that namespace has no revision.",
             "Ask the release's owner to check that all its objects exist.",
@@ -218,7 +220,7 @@ def _explain_unchecked(unmet: UnmetNeeds) -> Iterator[UndoFinding]:
     for place in unmet.unchecked:
         yield UndoFinding(
             place.display_name,
-            FindingCause.NEED_NOT_CHECKED,
+            FindingReason.NEED_NOT_CHECKED,
             f"Not checked: {place.display_name} holds a Helm release of more than {LIMITS}, "
             "or one that undo cannot parse in full.",
             "Ask the release's owner to check its status, and that all its objects exist.",

@@ -10,11 +10,11 @@ The functions raise KubectlError.
 from collections import defaultdict
 from collections.abc import Iterator, Sequence
 from datetime import datetime
-from typing import Final
+from typing import Final, NamedTuple
 
 from countersign.cli.console.printed_commands import format_command
 from countersign.features.undo.cli.context import Context
-from countersign.features.undo.cli.plan.notes import StepCause
+from countersign.features.undo.cli.plan.notes import NoteReason
 from countersign.features.undo.cli.plan.objects import plan_undo
 from countersign.features.undo.cli.plan.planner import Plan
 from countersign.features.undo.cli.plan.step import UndoAction
@@ -33,13 +33,18 @@ from countersign.features.undo.cli.read.presence import is_deleted
 from countersign.features.undo.cli.read.records import DeletionRecord
 from countersign.features.undo.cli.select.advice import advise_on_namespace
 from countersign.features.undo.cli.select.selection import Selection, SelectionKind
-from countersign.features.undo.cli.verify.verdict import FindingCause, UndoFinding
+from countersign.features.undo.cli.verify.verdict import FindingReason, UndoFinding
 from countersign.features.undo.history.cascades import Cascades
 from countersign.features.undo.history.entry import DELETE, UNKNOWN_USER, HistoryEntry
 from countersign.features.undo.history.kinds import would_creation_start_backup_or_job
 from countersign.kube.words import format_truncated_list
 
 _MAX_LISTED: Final = 5
+
+
+class ExcusedPlan(NamedTuple):
+    plan: Plan
+    warnings: list[UndoFinding]
 
 
 def find_other_deletions(
@@ -55,7 +60,7 @@ def find_other_deletions(
     if plan.blockers.held:
         return  # Other commands would meet the same stuck deletion, so the next run offers them.
     if selection.advice:
-        yield UndoFinding("", FindingCause.ALSO_MEANT, "", selection.advice)
+        yield UndoFinding("", FindingReason.ALSO_MEANT, "", selection.advice)
     others = _select_absent(context, plan, _list_deleted_nearby(context, plan))
     if selection.kind is SelectionKind.DELETION:
         record = selection.records[0]
@@ -66,7 +71,7 @@ def find_other_deletions(
                 f"which are not undone: {names}."
             )
             remedy = advise_on_namespace(record.target.namespace)
-            yield UndoFinding(names, FindingCause.ALSO_MEANT, description, remedy)
+            yield UndoFinding(names, FindingReason.ALSO_MEANT, description, remedy)
             others = [entry for entry in others if entry.username != record.requester]
     by_namespace: defaultdict[str, list[HistoryEntry]] = defaultdict(list)
     for entry in others:
@@ -78,23 +83,26 @@ def find_other_deletions(
     yield from _offer_deletions_by_others(context, plan)
 
 
-def excuse_objects_gone_again(wanted: HistoryFilter, plan: Plan) -> tuple[Plan, list[UndoFinding]]:
+def excuse_objects_gone_again(history_filter: HistoryFilter, plan: Plan) -> ExcusedPlan:
     """Replaces with a warning the steps of objects that were deleted again after an earlier undo.
 
     Only a filter without names or `--since` gets this, since it also selects earlier accidents.
     What was restored after those may have been deleted on purpose since.
     """
-    cause = StepCause.GONE_AGAIN
+    reason = NoteReason.GONE_AGAIN
     gone = {
-        step.place: note for step in plan.steps for note in step.obstacles if note.cause is cause
+        step.place: note for step in plan.steps for note in step.obstacles if note.reason is reason
     }
-    if not (gone and wanted.is_for_all_time):
-        return plan, []
+    if not (gone and history_filter.is_for_all_time):
+        return ExcusedPlan(plan, [])
     names = format_truncated_list(sorted(map(plan.names.describe, gone)), _MAX_LISTED)
     command = format_command("undo", *(name for note in gone.values() for name in note.details[0]))
     description = f"Warning: what was deleted again after an earlier undo stays deleted: {names}."
-    warning = UndoFinding(names, FindingCause.ALSO_MEANT, description, f"{cause.remedy} {command}")
-    return plan._replace(steps=[step for step in plan.steps if step.place not in gone]), [warning]
+    warning = UndoFinding(
+        names, FindingReason.ALSO_MEANT, description, f"{reason.remedy} {command}"
+    )
+    steps = [step for step in plan.steps if step.place not in gone]
+    return ExcusedPlan(plan._replace(steps=steps), [warning])
 
 
 def _offer_deletions_by_others(context: Context, plan: Plan) -> Iterator[UndoFinding]:
@@ -104,7 +112,7 @@ def _offer_deletions_by_others(context: Context, plan: Plan) -> Iterator[UndoFin
         if deletion in absent:
             yield UndoFinding(
                 place.display_name,
-                FindingCause.ALSO_MEANT,
+                FindingReason.ALSO_MEANT,
                 f"Left deleted: {place.display_name}, because {deletion.username} deleted it, "
                 "who made none of the selected changes.",
                 "If they confirm that it was an accident, "
@@ -120,13 +128,13 @@ def _list_cluster_deletions(context: Context, plan: Plan) -> list[HistoryEntry]:
     """
     if not plan.history.covers_namespace(CLUSTER_SCOPE):  # The plan restores no deleted object.
         return []
-    own = [step.deletions[-1].entry for step in plan.steps if step.deletions]
-    users = {UNKNOWN_USER, *(entry.username for entry in own if entry.author)}
+    deletions = [step.deletions[-1].entry for step in plan.steps if step.deletions]
+    users = {UNKNOWN_USER, *(entry.username for entry in deletions if not entry.is_by_kubernetes)}
     planned = {step.place for step in plan.steps}.union(plan.left_deleted)
     latest = {}
-    for entry in list_cluster_deletions_near(plan.history, own):
+    for entry in list_cluster_deletions_near(plan.history, deletions):
         is_open = entry.place not in planned and entry.name not in plan.history.undone
-        if is_open and entry.username in users and _may_be_missed(context, entry):
+        if is_open and entry.username in users and _may_be_meant(context, entry):
             latest[entry.place] = entry
     return list(latest.values())
 
@@ -147,7 +155,7 @@ def _offer_cluster_deletions(entries: Sequence[HistoryEntry]) -> UndoFinding:
     if len(entries) <= _MAX_LISTED:
         command = format_command("undo", *(entry.name for entry in entries))
         remedy = f"If they belong to the same accident, run: {command}"
-    return UndoFinding(names, FindingCause.ALSO_MEANT, description, remedy)
+    return UndoFinding(names, FindingReason.ALSO_MEANT, description, remedy)
 
 
 def _offer_deletions(entries: Sequence[HistoryEntry]) -> UndoFinding:
@@ -158,7 +166,7 @@ def _offer_deletions(entries: Sequence[HistoryEntry]) -> UndoFinding:
     users = format_truncated_list(sorted({entry.username for entry in entries}), _MAX_LISTED)
     return UndoFinding(
         names,
-        FindingCause.ALSO_MEANT,
+        FindingReason.ALSO_MEANT,
         f"In the same minutes, {users} also deleted these objects, "
         f"which are still absent: {names}.",
         "If they belong to the same accident, "
@@ -172,20 +180,20 @@ def _list_deleted_nearby(context: Context, plan: Plan) -> list[HistoryEntry]:
     for step in plan.steps:
         if step.wanted or step.live:
             times[step.place.effective_namespace] += [change.entry.at for change in step.deletions]
-    for own in times.values():
-        own.sort()
+    for namespace_times in times.values():
+        namespace_times.sort()
     planned = {step.place for step in plan.steps}
     cascades = Cascades(plan.history.list_entries(build_scope(times)))
     nearby = []
     for entry in list_deletions_not_by_undo(cascades):
         if entry.place in planned or not entry.place.namespace or entry.name in plan.history.undone:
             continue
-        if is_near_any(entry.at, times[entry.place.namespace]) and _may_be_missed(context, entry):
+        if is_near_any(entry.at, times[entry.place.namespace]) and _may_be_meant(context, entry):
             nearby.append(entry)
     return nearby
 
 
-def _may_be_missed(context: Context, entry: HistoryEntry) -> bool:
+def _may_be_meant(context: Context, entry: HistoryEntry) -> bool:
     """Whether the user may want the deleted object back.
 
     They do not if Kubernetes removed it as a routine, if creating it would start a backup or
@@ -200,8 +208,8 @@ def _select_absent(
     context: Context, plan: Plan, entries: Sequence[HistoryEntry]
 ) -> list[HistoryEntry]:
     """Returns the deletions whose objects are gone or terminating, except tools' cleanups."""
-    found = try_reading_live_objects(context.cluster, (entry.place for entry in entries))
-    absent = [entry for entry in entries if is_deleted(found[entry.place])]
+    live = try_reading_live_objects(context.cluster, (entry.place for entry in entries))
+    absent = [entry for entry in entries if is_deleted(live[entry.place])]
     cleanups = find_cleanups(context.reader, plan.history, absent)
     return [entry for entry in absent if entry not in cleanups]
 
@@ -212,10 +220,10 @@ def _list_other_losses(context: Context, plan: Plan, record: DeletionRecord) -> 
     if not (namespace and record.scope):
         return []
     evidence = plan.history.list_ordinary_entries(build_scope([namespace]))
-    own = list(filter(HistoryFilter(by=record.requester).matches_entry, evidence))
-    deleted = {entry.place for entry in own if entry.operation == DELETE}
+    by_requester = list(filter(HistoryFilter(by=record.requester).matches_entry, evidence))
+    deleted = {entry.place for entry in by_requester if entry.operation == DELETE}
     deleted -= {step.place for step in plan.steps}
-    entries = [entry for entry in own if entry.place in deleted]
+    entries = [entry for entry in by_requester if entry.place in deleted]
     changes = context.reader.load_changes(plan.history, entries, evidence)
     live = try_reading_live_objects(context.cluster, (change.entry.place for change in changes))
     steps = plan_undo(changes, live)

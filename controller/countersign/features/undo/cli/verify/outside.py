@@ -14,13 +14,13 @@ from countersign.cli.console.printed_commands import format_command, format_kube
 from countersign.features.undo.cli.context import Context
 from countersign.features.undo.cli.plan.callbacks import Callback, list_callbacks
 from countersign.features.undo.cli.plan.needs import get_resulting_object
-from countersign.features.undo.cli.plan.notes import StepCause
+from countersign.features.undo.cli.plan.notes import NoteReason
 from countersign.features.undo.cli.plan.planner import Plan
 from countersign.features.undo.cli.plan.step import UndoStep
 from countersign.features.undo.cli.read.backends import lacks_ready_endpoint
 from countersign.features.undo.cli.read.history import build_scope
 from countersign.features.undo.cli.verify.steps import StepResult
-from countersign.features.undo.cli.verify.verdict import FindingCause, UndoFinding
+from countersign.features.undo.cli.verify.verdict import FindingReason, UndoFinding
 from countersign.features.undo.history.cascades import is_same_request
 from countersign.features.undo.history.entry import (
     DELETE,
@@ -55,7 +55,9 @@ def find_lost_objects_of_definitions(plan: Plan) -> Iterator[UndoFinding]:
         if step.deletions and step.place.qualified_resource == DEFINITIONS
     ]
     uncopied: defaultdict[str, list[str]] = defaultdict(list)
-    terminating = {step.place for step in plan.steps if StepCause.AWAITS_FINALIZERS in step.causes}
+    terminating = {
+        step.place for step in plan.steps if NoteReason.AWAITS_FINALIZERS in step.note_reasons
+    }
     copies = _count_copies(plan, deletions)
     for deletion in deletions:
         name = deletion.place.name
@@ -68,25 +70,25 @@ def find_lost_objects_of_definitions(plan: Plan) -> Iterator[UndoFinding]:
         elif copies[deletion.uid] < deletion.object_count:
             yield UndoFinding(
                 f"some objects of the CRD {name}",
-                FindingCause.OBJECTS_LOST,
+                FindingReason.OBJECTS_LOST,
                 f"The CRD {name} had {deletion.object_count} objects, "
                 f"and the history has only {copies[deletion.uid]} of them.",
                 "If it was deleted in the last minutes, run the same command again. "
                 "Otherwise create the others from your own manifests or backups.",
                 is_failure=True,
             )
-    for cause, names in sorted(uncopied.items()):
+    for reason, names in sorted(uncopied.items()):
         listed = ", ".join(sorted(names))
-        why = _WHY_NOT_COPIED.get(cause, "listing them took too long")
+        why = _WHY_NOT_COPIED.get(reason, "listing them took too long")
         advice = _FROM_MANIFESTS
-        if cause in (OBJECTS_UNREADABLE, ""):
+        if reason in (OBJECTS_UNREADABLE, ""):
             advice += (
                 " To have a kind copied in future, let Countersign list it: "
                 f"{MANUAL}reference/change-history.md#objects-of-a-deleted-crd"
             )
         yield UndoFinding(
             "the lost objects",
-            FindingCause.OBJECTS_LOST,
+            FindingReason.OBJECTS_LOST,
             f"Any objects of these CRDs are lost, because {why}: {listed}.",
             advice,
             is_failure=True,
@@ -124,20 +126,20 @@ def find_absent_services(
     services = set()
     for step in steps:
         for note in step.obstacles:
-            if note.cause is StepCause.NO_SERVICE and isinstance(note.details[0], ObjectLocation):
+            if note.reason is NoteReason.NO_SERVICE and isinstance(note.details[0], ObjectLocation):
                 services.add(note.details[0])
     for service in sorted(services - {step.place for step in plan.steps}):
         scope = build_scope([service.namespace])
         entries = context.reader.widen(plan.history, scope).list_entries(scope)
         deletions = [entry for entry in entries if entry.operation == DELETE]
         remedy = "The history has no copy, so create it from your own manifests."
-        if own := [entry for entry in deletions if entry.place == service]:
-            latest = max(own, key=lambda entry: entry.at)
+        if of_service := [entry for entry in deletions if entry.place == service]:
+            latest = max(of_service, key=lambda entry: entry.at)
             of_namespace = (entry for entry in deletions if entry.uid == latest.namespace_uid)
             name = max(of_namespace, key=lambda entry: entry.at, default=latest).name
             remedy = f"To restore it, run: {format_command('undo', name)}"
         yield UndoFinding(
-            service.display_name, FindingCause.NO_SERVICE, "", remedy, is_failure=True
+            service.display_name, FindingReason.NO_SERVICE, "", remedy, is_failure=True
         )
 
 
@@ -164,7 +166,7 @@ def find_silent_webhooks(
             kinds.update(f"{resource}.{group}".rstrip(".") for group, resource in callback.kinds)
         yield UndoFinding(
             service.display_name,
-            FindingCause.WEBHOOK_SILENT,
+            FindingReason.WEBHOOK_SILENT,
             f"Service {service.namespaced_name} has no ready pod yet. "
             f"Until it has, {format_truncated_list(sources, _MAX_LISTED)} "
             f"can block requests for {format_truncated_list(sorted(kinds), _MAX_LISTED)}.",

@@ -29,11 +29,11 @@ from countersign.features.undo.cli.read.presence import (
 from countersign.features.undo.cli.verify.rollouts import (
     WORKLOADS,
     describe_unfinished_rollout,
-    find_cause,
+    find_delay_reason,
     index_warnings,
 )
 from countersign.features.undo.cli.verify.steps import StepResult
-from countersign.features.undo.cli.verify.verdict import FindingCause, UndoFinding
+from countersign.features.undo.cli.verify.verdict import FindingReason, UndoFinding
 from countersign.features.undo.history.entry import ObjectLocation
 from countersign.features.undo.history.kinds import is_custom_resource_group
 from countersign.kube.document import JsonObject, get_mapping
@@ -42,6 +42,11 @@ from countersign.kube.words import format_truncated_list
 _POLL_SECONDS: Final = 1
 _SECONDS_BETWEEN_EXPLANATIONS: Final = 10
 _MAX_LISTED: Final = 3
+
+
+class WaitResult(NamedTuple):
+    workload_count: int
+    findings: list[UndoFinding]
 
 
 class _Unready(NamedTuple):
@@ -61,32 +66,32 @@ def list_unawaited(
         yield from _find_custom_resources(steps, names)
     elif any(step.place.qualified_resource in WORKLOADS for step in steps):
         remedy = "To check that the workloads get ready (nothing is restored twice), run:"
-        yield UndoFinding("", FindingCause.NOT_AWAITED, "", remedy, rerun=Rerun.WAIT)
+        yield UndoFinding("", FindingReason.NOT_AWAITED, "", remedy, rerun=Rerun.WAIT)
 
 
 def wait_for_readiness(
     context: Context, results: Sequence[StepResult], timeout: timedelta
-) -> tuple[int, list[UndoFinding]]:
+) -> WaitResult:
     """Returns the number of workloads, and a finding for each that is not ready in time."""
     steps = _list_restored(results)
     workloads = {step.place for step in steps if step.place.qualified_resource in WORKLOADS}
     workloads.update(_find_needed_workloads(context.cluster, steps))
     unready = _wait_for_workloads(context, sorted(workloads), timeout)
-    causes = _read_causes(context.cluster, unready)
+    reasons = _read_reasons(context.cluster, unready)
     findings = []
     for place in sorted(unready):
         description = f"Not ready: {place.display_name}: {unready[place].state}."
         findings.append(
             UndoFinding(
                 place.display_name,
-                FindingCause.NOT_READY,
-                f"{description} {causes.get(place, '')}".strip(),
+                FindingReason.NOT_READY,
+                f"{description} {reasons.get(place, '')}".strip(),
                 "To wait again, run:",
                 is_failure=True,
                 rerun=Rerun.SAME,
             )
         )
-    return len(workloads), findings
+    return WaitResult(len(workloads), findings)
 
 
 def _list_restored(results: Sequence[StepResult]) -> list[UndoStep]:
@@ -118,8 +123,8 @@ def _find_needed_workloads(
     live = try_reading_live_objects(cluster, needed)
     return [
         place
-        for place, found in live.items()
-        if isinstance(found, Present) or is_server_error(found)
+        for place, state in live.items()
+        if isinstance(state, Present) or is_server_error(state)
     ]
 
 
@@ -139,7 +144,7 @@ def _find_suspended_jobs(steps: Sequence[UndoStep]) -> Iterator[UndoFinding]:
     listed = format_truncated_list(sorted(names), _MAX_LISTED)
     yield UndoFinding(
         listed,
-        FindingCause.NOT_AWAITED,
+        FindingReason.NOT_AWAITED,
         f"These Jobs are suspended, so that they do not run again, and are not awaited: {listed}. "
         "A Helm upgrade that waits can time out on a suspended Job of its release.",
         f"To run one again: {format_kubectl('-n', namespace, 'patch', 'job', name, '-p', patch)}",
@@ -159,7 +164,7 @@ def _find_custom_resources(steps: Sequence[UndoStep], names: ObjectNames) -> Ite
     if custom:
         listed = format_truncated_list(sorted(custom), _MAX_LISTED)
         description = f"The readiness of custom resources is not checked: {listed}."
-        yield UndoFinding(listed, FindingCause.NOT_AWAITED, description)
+        yield UndoFinding(listed, FindingReason.NOT_AWAITED, description)
 
 
 def _wait_for_workloads(
@@ -177,8 +182,8 @@ def _wait_for_workloads(
         ready = len(workloads) - len(unready)
         lines = [f"Workloads ready: {ready} of {len(workloads)}. Waiting for {names} ..."]
         if time.monotonic() >= next_explanation:
-            for place, cause in _read_causes(context.cluster, unready).items():
-                lines.append(f"  {place.display_name}: {cause}")
+            for place, reason in _read_reasons(context.cluster, unready).items():
+                lines.append(f"  {place.display_name}: {reason}")
             next_explanation = time.monotonic() + _SECONDS_BETWEEN_EXPLANATIONS
         for line in lines:
             if line not in printed:
@@ -192,18 +197,18 @@ def _read_unready(
 ) -> dict[ObjectLocation, _Unready]:
     live = try_reading_live_objects(cluster, workloads)
     unready = {}
-    for place, found in live.items():
-        if isinstance(found, Unreadable):
-            error = "you lack the permission" if found.is_denied else found.error
+    for place, workload in live.items():
+        if isinstance(workload, Unreadable):
+            error = "you lack the permission" if workload.is_denied else workload.error
             unready[place] = _Unready(f"it cannot be read: {error}", {})
-        elif not is_alive(found):
+        elif not is_alive(workload):
             unready[place] = _Unready("something has deleted it again", {})
-        elif state := describe_unfinished_rollout(found.document):
-            unready[place] = _Unready(state, found.document)
+        elif state := describe_unfinished_rollout(workload.document):
+            unready[place] = _Unready(state, workload.document)
     return unready
 
 
-def _read_causes(
+def _read_reasons(
     cluster: KubectlClient, unready: Mapping[ObjectLocation, _Unready]
 ) -> dict[ObjectLocation, str]:
     """Returns why each workload is not ready, for those for which Kubernetes gives a reason."""
@@ -211,26 +216,26 @@ def _read_causes(
     for place in sorted(unready):
         if workload := unready[place].workload:
             by_namespace.setdefault(place.namespace, {})[place] = workload
-    calls = [partial(_read_causes_in, cluster, *group) for group in by_namespace.items()]
-    causes: dict[ObjectLocation, str] = {}
-    for found in run_concurrently(*calls):
-        causes |= found
-    return causes
+    calls = [partial(_read_reasons_in, cluster, *group) for group in by_namespace.items()]
+    reasons: dict[ObjectLocation, str] = {}
+    for namespace_reasons in run_concurrently(*calls):
+        reasons |= namespace_reasons
+    return reasons
 
 
-def _read_causes_in(
+def _read_reasons_in(
     cluster: KubectlClient, namespace: str, workloads: Mapping[ObjectLocation, JsonObject]
 ) -> dict[ObjectLocation, str]:
     pods: dict[tuple[str, str], list[JsonObject]] = {}
     for pod in _list_if_possible(cluster, "pods", namespace):
         pods.setdefault(identify_workload(pod), []).append(pod)
     warnings = index_warnings(_list_if_possible(cluster, "events", namespace))
-    causes = {}
+    reasons = {}
     for place, workload in workloads.items():
-        own_pods = pods.get((workload["kind"], place.name), [])
-        if cause := find_cause(workload, own_pods, warnings):
-            causes[place] = cause
-    return causes
+        workload_pods = pods.get((workload["kind"], place.name), [])
+        if reason := find_delay_reason(workload, workload_pods, warnings):
+            reasons[place] = reason
+    return reasons
 
 
 def _list_if_possible(cluster: KubectlClient, resource: str, namespace: str) -> list[JsonObject]:

@@ -9,24 +9,24 @@ from datetime import datetime
 
 from countersign.cli.console.printed_commands import format_command
 from countersign.features.undo.cli.context import Context, UndoOptions
-from countersign.features.undo.cli.plan.notes import Rerun, StepCause
+from countersign.features.undo.cli.plan.notes import NoteReason, Rerun
 from countersign.features.undo.cli.plan.objects import plan_undo_step
 from countersign.features.undo.cli.plan.planner import Plan
 from countersign.features.undo.cli.plan.step import UndoAction, UndoStep
 from countersign.features.undo.cli.read.history_filter import HistoryFilter
 from countersign.features.undo.cli.read.records import DeletionRecord
-from countersign.features.undo.cli.verify.verdict import FindingCause, UndoVerdict
+from countersign.features.undo.cli.verify.verdict import FindingReason, UndoVerdict
 from countersign.features.undo.history.entry import DELETE
 from countersign.kube.durations import render_duration
 from countersign.kube.times import render_time, render_time_microseconds
 
 
 def format_rerun(
-    context: Context, wanted: HistoryFilter, plan: Plan, verdict: UndoVerdict, rerun: Rerun
+    context: Context, history_filter: HistoryFilter, plan: Plan, verdict: UndoVerdict, rerun: Rerun
 ) -> str:
     """Returns the `undo` command for those of the verdict's findings that have this `rerun`."""
     options = context.options
-    words = _list_selection(wanted, options, plan)
+    words = _list_selection_arguments(history_filter, options, plan)
     excepted = list(options.without)
     findings = [finding for finding in verdict.findings if finding.rerun is rerun]
     names = dict.fromkeys(name for finding in findings for name in finding.arguments)
@@ -37,11 +37,11 @@ def format_rerun(
     if rerun is Rerun.REPLACE and not options.replace:
         spared = _list_spared(plan, verdict)
         conflicts = _name_conflicts(context.records, plan, verdict, spared)
-        if conflicts and not (wanted.names or excepted):
+        if conflicts and not (history_filter.names or excepted):
             words = conflicts  # A filter would also select the conflicts that arise from now on.
         else:
             excepted += [plan.names.describe(step.place) for step in spared]
-    is_unfinished = options.dry_run or bool(verdict.select(FindingCause.NOT_UNDONE))
+    is_unfinished = options.dry_run or bool(verdict.select(FindingReason.NOT_UNDONE))
     flags = {
         "--created": options.created,
         "--into-existing": options.into_existing or rerun is Rerun.INTO_EXISTING,
@@ -56,16 +56,18 @@ def format_rerun(
     return format_command("undo", *words)
 
 
-def _list_selection(wanted: HistoryFilter, options: UndoOptions, plan: Plan) -> list[str]:
-    words = list(wanted.names)
-    if wanted.namespace:
-        words += ["-n", wanted.namespace]
+def _list_selection_arguments(
+    history_filter: HistoryFilter, options: UndoOptions, plan: Plan
+) -> list[str]:
+    words = list(history_filter.names)
+    if history_filter.namespace:
+        words += ["-n", history_filter.namespace]
     if options.all_deletions:
         words.append("--all-deletions")
-    if wanted.by:
-        words += ["--by", wanted.by]
-    if wanted.since:
-        words += ["--since", _format_since(wanted.since, plan)]
+    if history_filter.by:
+        words += ["--by", history_filter.by]
+    if history_filter.since:
+        words += ["--since", _format_since(history_filter.since, plan)]
     return words
 
 
@@ -111,13 +113,13 @@ def _list_spared(plan: Plan, verdict: UndoVerdict) -> Sequence[UndoStep]:
     spared = []
     for step in plan.steps:
         rerun = advised.get(step.place)
-        is_declined = rerun is Rerun.INTO_EXISTING or StepCause.REINSTALLED in step.causes
-        if is_declined or (rerun is not Rerun.REPLACE and _needs_flag(step)):
+        is_declined = rerun is Rerun.INTO_EXISTING or NoteReason.REINSTALLED in step.note_reasons
+        if is_declined or (rerun is not Rerun.REPLACE and _may_be_replaced(step)):
             spared.append(step)
     return spared
 
 
-def _needs_flag(step: UndoStep) -> bool:
+def _may_be_replaced(step: UndoStep) -> bool:
     """Whether `--replace` may replace an object that this plan does not."""
     if step.unreadable:
         return True

@@ -16,7 +16,7 @@ from countersign.features.undo.cli.plan.step import UndoAction, UndoStep
 from countersign.features.undo.cli.read.claims import get_pod_spec
 from countersign.features.undo.cli.read.live import list_all_pages
 from countersign.features.undo.cli.verify.steps import StepResult
-from countersign.features.undo.cli.verify.verdict import FindingCause, UndoFinding
+from countersign.features.undo.cli.verify.verdict import FindingReason, UndoFinding
 from countersign.features.undo.history.entry import ObjectLocation
 from countersign.features.undo.history.fields import VALUE_MAPS
 from countersign.kube.document import get_mapping, get_name, get_string
@@ -39,7 +39,7 @@ def find_stale_pods(cluster: KubectlClient, results: Sequence[StepResult]) -> li
         lines.append(f"  {format_kubectl(*words)}")
     names = ", ".join(place.display_name for place in workloads)
     description = "Running pods may not have the values of the restored ConfigMaps and Secrets."
-    return [UndoFinding(names, FindingCause.STALE_PODS, description, "\n".join(lines))]
+    return [UndoFinding(names, FindingReason.STALE_PODS, description, "\n".join(lines))]
 
 
 def _find_workloads_to_restart(
@@ -49,12 +49,14 @@ def _find_workloads_to_restart(
 
     Workloads that cannot be listed are left out.
     """
-    written = [each.planned for each in results if each.planned.writes and not each.has_failed]
-    restored = {each.place for each in written if _changes_values(each)}
-    restarted = {each.place for each in written if _starts_new_pods(each)}
-    namespaces = {each.namespace for each in restored}
-    namespaces -= {each.name for each in restarted if each.resource == "namespaces"}
-    found = []
+    written = [
+        result.planned for result in results if result.planned.writes and not result.has_failed
+    ]
+    restored = {step.place for step in written if _changes_values(step)}
+    restarted = {step.place for step in written if _starts_new_pods(step)}
+    namespaces = {place.namespace for place in restored}
+    namespaces -= {place.name for place in restarted if place.resource == "namespaces"}
+    consumers = []
 
     def search(kind: ObjectLocation) -> None:
         with suppress(KubectlError):
@@ -62,18 +64,18 @@ def _find_workloads_to_restart(
                 is_running = get_mapping(workload, "spec").get("replicas") != 0
                 used = _list_references(get_pod_spec(workload), kind.namespace)
                 if is_running and not restored.isdisjoint(used):
-                    found.append(kind._replace(name=get_name(workload)))
+                    consumers.append(kind._replace(name=get_name(workload)))
 
     kinds = [ObjectLocation("apps", "v1", *each, "") for each in product(_WORKLOADS, namespaces)]
-    run_concurrently(*(partial(search, each) for each in kinds))
-    return sorted(set(found) - restarted)
+    run_concurrently(*(partial(search, kind) for kind in kinds))
+    return sorted(set(consumers) - restarted)
 
 
 def _changes_values(step: UndoStep) -> bool:
     """Whether the step writes a ConfigMap's or Secret's data, or resumes a restore that did."""
     if step.place.qualified_resource not in _REFERENCES.values() or not step.wanted:
         return False
-    differs = any(step.wanted.get(each) != step.live.get(each) for each in VALUE_MAPS)
+    differs = any(step.wanted.get(field) != step.live.get(field) for field in VALUE_MAPS)
     return differs or step.action is UndoAction.FINISH
 
 

@@ -37,21 +37,21 @@ def describe_unfinished_rollout(workload: JsonObject) -> str:
     if not _is_observed(workload):
         return "Kubernetes has not processed its latest version yet"
     if workload["kind"] == "DaemonSet":
-        wanted = status.get("desiredNumberScheduled", 0)
+        desired = status.get("desiredNumberScheduled", 0)
         existing = status.get("currentNumberScheduled", 0)
         available = status.get("numberAvailable", 0)
         updated = status.get("updatedNumberScheduled", 0)
     else:
-        wanted = get_mapping(workload, "spec").get("replicas", 1)
+        desired = get_mapping(workload, "spec").get("replicas", 1)
         existing = status.get("replicas", 0)
         available = status.get("availableReplicas", 0)
         updated = status.get("updatedReplicas", 0)
-    if available < wanted:
-        return f"{available} of {wanted} pods are available"
-    if _replaces_pods(workload) and updated < wanted - _get_partition(workload):
-        return f"{updated} of {wanted} pods are up to date"
-    if existing > wanted:
-        return f"it still has {existing} pods instead of {wanted}"
+    if available < desired:
+        return f"{available} of {desired} pods are available"
+    if _replaces_pods(workload) and updated < desired - _get_partition(workload):
+        return f"{updated} of {desired} pods are up to date"
+    if existing > desired:
+        return f"it still has {existing} pods instead of {desired}"
     return ""
 
 
@@ -59,12 +59,12 @@ def lacks_pods(workload: JsonObject) -> bool:
     """Whether the workload should have pods and has none yet, not even unready ones."""
     status = get_mapping(workload, "status")
     if workload["kind"] == "DaemonSet":
-        is_wanted = status.get("desiredNumberScheduled") or not _is_observed(workload)
-        return bool(is_wanted) and not status.get("currentNumberScheduled")
+        expects_pods = status.get("desiredNumberScheduled") or not _is_observed(workload)
+        return bool(expects_pods) and not status.get("currentNumberScheduled")
     return get_mapping(workload, "spec").get("replicas") != 0 and not status.get("replicas")
 
 
-def find_cause(
+def find_delay_reason(
     workload: JsonObject, pods: Sequence[JsonObject], warnings: Mapping[str, str]
 ) -> str:
     """Returns Kubernetes' reason for an unfinished rollout, or "" if it gives none.
@@ -91,8 +91,8 @@ def find_cause(
     if not unready:
         return warnings.get(get_uid(workload), "")
     newest = max(unready, key=lambda pod: get_string(pod, "metadata", "creationTimestamp"))
-    if cause := _find_cause_in_pod(newest) or warnings.get(get_uid(newest)):
-        return f"Pod {get_name(newest)}: {cause}"
+    if reason := _find_reason_in_pod(newest) or warnings.get(get_uid(newest)):
+        return f"Pod {get_name(newest)}: {reason}"
     return ""
 
 
@@ -141,13 +141,15 @@ def _list_blocking_pods(workload: JsonObject, unready: Sequence[JsonObject]) -> 
     for pod in unready:
         revision = get_string(pod, "metadata", "labels", "controller-revision-hash")
         ordinal = get_name(pod).rpartition("-")[2]
-        is_held = ordinal.isdecimal() and int(ordinal) < first_ordinal + _get_partition(workload)
-        if revision != get_string(workload, "status", "updateRevision") and not is_held:
+        keeps_revision = ordinal.isdecimal() and int(ordinal) < first_ordinal + _get_partition(
+            workload
+        )
+        if revision != get_string(workload, "status", "updateRevision") and not keeps_revision:
             blocking.append(get_name(pod))
     return sorted(blocking)
 
 
-def _find_cause_in_pod(pod: JsonObject) -> str:
+def _find_reason_in_pod(pod: JsonObject) -> str:
     scheduled = _get_condition(pod, "PodScheduled")
     if scheduled.get("status") == "False":
         return _describe_reason(scheduled)

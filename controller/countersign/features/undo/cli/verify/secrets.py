@@ -11,7 +11,7 @@ from typing import Final
 from countersign.cli.cluster.kubectl import KubectlClient, KubectlError
 from countersign.features.undo.cli.add_ons import find_add_ons
 from countersign.features.undo.cli.context import Context
-from countersign.features.undo.cli.plan.notes import StepCause
+from countersign.features.undo.cli.plan.notes import NoteReason
 from countersign.features.undo.cli.plan.step import UndoAction, UndoStep
 from countersign.features.undo.cli.read.dependents import read_owner
 from countersign.features.undo.cli.read.live import try_reading_live_objects
@@ -32,33 +32,33 @@ def read_after_pause(context: Context, secrets: Collection[ObjectLocation]) -> L
 
 
 def verify_old_keys(
-    cluster: KubectlClient, secret: UndoStep, found: JsonObject, plan: Sequence[UndoStep]
+    cluster: KubectlClient, secret: UndoStep, live: JsonObject, plan: Sequence[UndoStep]
 ) -> UndoStep:
     """Returns what is left to do of a restored Secret, given the live one after the pause.
 
     Only the copy's keys count. A controller may add others, and change labels and annotations.
     """
-    old = get_mapping(secret.wanted, "data")
-    live = get_mapping(found, "data")
-    changed_keys = [key for key in sorted(old) if live.get(key) != old[key]]
+    old_data = get_mapping(secret.wanted, "data")
+    live_data = get_mapping(live, "data")
+    changed_keys = [key for key in sorted(old_data) if live_data.get(key) != old_data[key]]
     restored = secret.take(UndoAction.STAYS if secret.obstacles else UndoAction.NOTHING)
     if not changed_keys:
         return restored
     if _is_change_expected(cluster, secret, plan):
-        return restored._replace(warning=StepCause.KEYS_RENEWED.of(changed_keys))
-    return secret.skip(StepCause.KEYS_OVERWRITTEN.of(changed_keys))
+        return restored._replace(warning=NoteReason.KEYS_RENEWED.of(changed_keys))
+    return secret.skip(NoteReason.KEYS_OVERWRITTEN.of(changed_keys))
 
 
 def _is_change_expected(cluster: KubectlClient, secret: UndoStep, plan: Sequence[UndoStep]) -> bool:
     """Whether the user has consented to a new password, or the owner renews it (add_ons.py)."""
-    new_password = StepCause.GENERATES_PASSWORD.of(secret.place)
+    new_password = NoteReason.GENERATES_PASSWORD.of(secret.place)
     if any(step.writes and new_password in (step.question, step.warning) for step in plan):
         return True
-    for row in find_add_ons(secret.place, secret.wanted):
-        if row.expects_change is None:
+    for add_on in find_add_ons(secret.place, secret.wanted):
+        if add_on.expects_change is None:
             continue
-        owner = _read_owner(cluster, secret, row.owner)
-        if owner and row.expects_change(owner):
+        owner = _read_owner(cluster, secret, add_on.owner)
+        if owner and add_on.expects_change(owner):
             return True
     return False
 

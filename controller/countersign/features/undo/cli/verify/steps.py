@@ -14,7 +14,7 @@ from countersign.features.undo.cli.plan.autoscalers import (
     is_autoscaled,
 )
 from countersign.features.undo.cli.plan.compare import compare_with_recreated
-from countersign.features.undo.cli.plan.notes import Rerun, StepCause, describe_notes
+from countersign.features.undo.cli.plan.notes import NoteReason, Rerun, describe_notes
 from countersign.features.undo.cli.plan.objects import changes_pod_security, plan_undo_step
 from countersign.features.undo.cli.plan.step import UndoAction, UndoStep
 from countersign.features.undo.cli.read.live import try_reading_live_objects
@@ -28,7 +28,7 @@ from countersign.features.undo.cli.read.presence import (
     is_server_error,
 )
 from countersign.features.undo.cli.verify.secrets import read_after_pause, verify_old_keys
-from countersign.features.undo.cli.verify.verdict import FindingCause, UndoFinding
+from countersign.features.undo.cli.verify.verdict import FindingReason, UndoFinding
 from countersign.features.undo.history.entry import ObjectLocation
 from countersign.kube.document import JsonObject, get_owner_uids, get_uid
 
@@ -59,7 +59,7 @@ def verify_steps(
     Secrets that a controller may still change, which are read after a pause (secrets.py).
     """
     cluster = context.cluster
-    written = {each.place for each in steps if each.writes and each.changes} - failed.keys()
+    written = {step.place for step in steps if step.writes and step.changes} - failed.keys()
     live = dict(try_reading_live_objects(cluster, written - unsettled))
     live.update(read_after_pause(context, written & unsettled))
     absent_owners = {uid for step in failed.values() for uid in step.old_uids}
@@ -85,21 +85,21 @@ def explain_obstacles(steps: Sequence[UndoStep], names: ObjectNames) -> Iterator
     for step in steps:
         if not step.obstacles:
             continue
-        cause, _, detail = describe_notes(step.obstacles, names).partition(": ")
+        description, _, detail = describe_notes(step.obstacles, names).partition(": ")
         # Of the obstacles that have a remedy, the last is the most specific.
-        obstacle = max(reversed(step.obstacles), key=lambda note: bool(note.cause.remedy))
-        advice = obstacle.cause
-        has_arguments = advice.rerun in (Rerun.BY_NAME, Rerun.EXCEPT)
-        is_denied = advice is StepCause.PODS_DENIED
+        obstacle = max(reversed(step.obstacles), key=lambda note: bool(note.reason.remedy))
+        reason = obstacle.reason
+        has_arguments = reason.rerun in (Rerun.BY_NAME, Rerun.EXCEPT)
+        is_denied = reason is NoteReason.PODS_DENIED
         if is_denied and any(changes_pod_security(other, step) for other in skipped):
-            advice = StepCause.WITH_NAMESPACE  # No remedy: that of the namespace is enough.
+            reason = NoteReason.WITH_NAMESPACE  # No remedy: that of the namespace is enough.
         yield UndoFinding(
             names.describe(step.place),
-            FindingCause.NOT_UNDONE,
-            cause,
-            advice.remedy,
+            FindingReason.NOT_UNDONE,
+            description,
+            reason.remedy,
             is_failure=True,
-            rerun=advice.rerun,
+            rerun=reason.rerun,
             place=step.place,
             detail=detail,
             arguments=tuple(obstacle.details[0]) if has_arguments else (),
@@ -114,45 +114,45 @@ def _verify_step(
     unsettled: set[ObjectLocation],
 ) -> UndoStep:
     """Returns what is left to do of a written step. Its obstacles say what has not worked."""
-    found = live[step.place]
-    if is_server_error(found):
-        return step.skip(StepCause.READ_FAILED.of(found.error))
-    if isinstance(found, Unreadable):
-        return step.skip(StepCause.NOT_VERIFIED.of())
+    state = live[step.place]
+    if is_server_error(state):
+        return step.skip(NoteReason.READ_FAILED.of(state.error))
+    if isinstance(state, Unreadable):
+        return step.skip(NoteReason.NOT_VERIFIED.of())
     if step.action is UndoAction.DELETE:
-        if is_alive(found) and get_uid(found.document) == get_uid(step.live):
-            return step.skip(StepCause.STILL_EXISTS.of())
+        if is_alive(state) and get_uid(state.document) == get_uid(step.live):
+            return step.skip(NoteReason.STILL_EXISTS.of())
         return step.take(UndoAction.NOTHING)
-    if step.recreates and is_deleted(found):
-        return step.skip(StepCause.DELETED_AGAIN.of())
-    verified = _verify_fields(cluster, step, get_document(found), plan)
+    if step.recreates and is_deleted(state):
+        return step.skip(NoteReason.DELETED_AGAIN.of())
+    verified = _verify_fields(cluster, step, get_document(state), plan)
     is_restored_secret = step.place in unsettled and step.action is not UndoAction.REPLACE
     if is_restored_secret and verified.action is UndoAction.DIFFERS:
-        return verify_old_keys(cluster, step, get_document(found), plan)
+        return verify_old_keys(cluster, step, get_document(state), plan)
     return verified
 
 
 def _verify_fields(
-    cluster: KubectlClient, step: UndoStep, found: JsonObject, plan: Sequence[UndoStep]
+    cluster: KubectlClient, step: UndoStep, live: JsonObject, plan: Sequence[UndoStep]
 ) -> UndoStep:
     """Plans the step again, against the object that was read after the write.
 
     A remaining difference is an obstacle, unless an autoscaler or a default has caused it.
     """
-    again = plan_undo_step(step.changes, found)
-    again = excuse_autoscaled_replicas(cluster, again, plan)
-    if differs_only_in_replicas(again) and is_autoscaled(cluster, again):
-        return again.take(UndoAction.NOTHING)
-    differs = again.action is UndoAction.DIFFERS
+    replanned = plan_undo_step(step.changes, live)
+    replanned = excuse_autoscaled_replicas(cluster, replanned, plan)
+    if differs_only_in_replicas(replanned) and is_autoscaled(cluster, replanned):
+        return replanned.take(UndoAction.NOTHING)
+    differs = replanned.action is UndoAction.DIFFERS
     if differs and step.action is UndoAction.RESTORE:
-        fields = compare_with_recreated(step.place, step.wanted, found)
+        fields = compare_with_recreated(step.place, step.wanted, live)
         if any("old" in field for field in fields):  # A field of the copy was changed or removed.
-            return again
+            return replanned
         # The object has only gained fields, such as defaults.
         return step.take(UndoAction.STAYS if step.obstacles else UndoAction.NOTHING)
     if differs and step.action is UndoAction.REPLACE:
-        is_secret = step.place.qualified_resource == "secrets"
-        return again.skip(StepCause.CHANGED_AGAIN.of() if is_secret else StepCause.MUTATED.of())
-    if again.writes and again.action is not UndoAction.FINISH:
-        return again.skip(StepCause.STILL_DIFFERS.of())
-    return again
+        reason = NoteReason.CHANGED_AGAIN if step.place.is_secret else NoteReason.MUTATED
+        return replanned.skip(reason.of())
+    if replanned.writes and replanned.action is not UndoAction.FINISH:
+        return replanned.skip(NoteReason.STILL_DIFFERS.of())
+    return replanned

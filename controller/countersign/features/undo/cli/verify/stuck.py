@@ -16,7 +16,7 @@ from countersign.features.undo.cli.read.blockers import explain_blocked_deletion
 from countersign.features.undo.cli.read.history import build_scope
 from countersign.features.undo.cli.read.live import VOLUMES, get_existing_objects, list_all_pages
 from countersign.features.undo.cli.read.terminating import HeldObject, name_held_objects
-from countersign.features.undo.cli.verify.verdict import FindingCause, UndoFinding
+from countersign.features.undo.cli.verify.verdict import FindingReason, UndoFinding
 from countersign.features.undo.history.entry import DELETE
 from countersign.kube.document import get_string
 from countersign.kube.words import format_truncated_list
@@ -34,13 +34,13 @@ _DOOMED_ADVICE: Final = (
 
 def advise_on(held: Sequence[HeldObject]) -> str:
     """Returns advice to follow the runbook, or to wait: it works only for terminating objects."""
-    return _DOOMED_ADVICE if all(found.is_doomed for found in held) else _RUNBOOK_ADVICE
+    return _DOOMED_ADVICE if all(blocker.is_doomed for blocker in held) else _RUNBOOK_ADVICE
 
 
 def explain_stuck_deletion(context: Context, held: Sequence[HeldObject]) -> UndoFinding:
     """Returns the failure that lists the held objects and their volumes. Raises KubectlError."""
-    doomed = [found for found in held if found.is_doomed]
-    terminating = [found for found in held if not found.is_doomed]
+    doomed = [blocker for blocker in held if blocker.is_doomed]
+    terminating = [blocker for blocker in held if not blocker.is_doomed]
     lines = []
     remedy = f"{advise_on(held)} Then run:"
     if terminating:
@@ -48,18 +48,18 @@ def explain_stuck_deletion(context: Context, held: Sequence[HeldObject]) -> Undo
         lines += _format_rows(_describe_copies(context, terminating))
         remedy = f"{advise_on(held)}\nOnce those objects are gone, run:"
     if doomed:
-        homes = sorted({found.place.namespace for found in doomed})
-        documents = get_existing_objects(context.cluster, "namespaces", homes)
+        doomed_namespaces = sorted({blocker.place.namespace for blocker in doomed})
+        documents = get_existing_objects(context.cluster, "namespaces", doomed_namespaces)
         lines += explain_blocked_deletions(context.cluster, documents)
         names = format_truncated_list(name_held_objects(doomed), _MAX_LISTED)
         lines.append(
             "Kubernetes will delete these objects with their namespace, "
             f"and they have finalizers: {names}"
         )
-    namespaces = {found.place.namespace for found in held if found.unreadable is None}
+    namespaces = {blocker.place.namespace for blocker in held if blocker.unreadable is None}
     lines += _format_rows(_describe_volumes(context.cluster, namespaces))
     return UndoFinding(
-        "", FindingCause.STUCK, "\n".join(lines), remedy, is_failure=True, rerun=Rerun.SAME
+        "", FindingReason.STUCK, "\n".join(lines), remedy, is_failure=True, rerun=Rerun.SAME
     )
 
 
@@ -71,18 +71,18 @@ def _format_rows(rows: Mapping[str, Sequence[str]]) -> Iterator[str]:
 
 def _describe_copies(context: Context, held: Sequence[HeldObject]) -> dict[str, list[str]]:
     """Returns the names of the held objects, under titles that say whether they have a copy."""
-    seen = [found for found in held if found.unreadable is None]
-    scope = build_scope({found.place.namespace for found in seen})
+    readable = [blocker for blocker in held if blocker.unreadable is None]
+    scope = build_scope({blocker.place.namespace for blocker in readable})
     entries = context.reader.read(scope).list_entries(scope)
     copied = {entry.uid for entry in entries if entry.operation == DELETE and not entry.lost}
     return {
         "With a copy in the history": name_held_objects(
-            found for found in seen if found.uid in copied
+            blocker for blocker in readable if blocker.uid in copied
         ),
         "Without a copy, so save them": name_held_objects(
-            found for found in seen if found.uid not in copied
+            blocker for blocker in readable if blocker.uid not in copied
         ),
-        "Could not be listed": name_held_objects(found for found in held if found.unreadable),
+        "Could not be listed": name_held_objects(blocker for blocker in held if blocker.unreadable),
     }
 
 
@@ -92,7 +92,7 @@ def _describe_volumes(cluster: KubectlClient, namespaces: Collection[str]) -> di
     Only the operator of the held objects knows which PVCs are theirs, so all in `namespaces` count.
     """
     retained = []
-    others = []
+    unretained = []
     try:
         for volume in list_all_pages(cluster, VOLUMES.collection_path):
             namespace = get_string(volume, "spec", "claimRef", "namespace")
@@ -102,10 +102,10 @@ def _describe_volumes(cluster: KubectlClient, namespaces: Collection[str]) -> di
             if get_string(volume, "spec", "persistentVolumeReclaimPolicy") == "Retain":
                 retained.append(claim)
             else:
-                others.append(claim)
+                unretained.append(claim)
     except KubectlError:
         return {"Volumes in their namespaces": ["could not be listed"]}
     return {
         "Volumes in their namespaces that are retained": retained,
-        "Volumes in their namespaces that are NOT retained": others,
+        "Volumes in their namespaces that are NOT retained": unretained,
     }

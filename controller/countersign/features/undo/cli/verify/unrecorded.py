@@ -6,6 +6,7 @@ that nothing was deleted, so `undo` must say that.
 """
 
 from collections.abc import Collection, Iterator, Sequence
+from enum import Enum, auto
 
 from countersign.api.names import API_ROOT, MANUAL
 from countersign.api.types import ProtectedEnvironment
@@ -17,43 +18,53 @@ from countersign.features.undo.cli.plan.grants import build_user
 from countersign.features.undo.cli.read.history import History
 from countersign.features.undo.cli.read.history_filter import HistoryFilter
 from countersign.features.undo.cli.read.live import list_all_pages, read_collection
-from countersign.features.undo.cli.verify.verdict import FindingCause, UndoFinding
+from countersign.features.undo.cli.verify.verdict import FindingReason, UndoFinding
 from countersign.features.undo.history.always_scope import list_unrecorded_namespaces
 from countersign.features.undo.history.entry import HistoryEntry, ObjectLocation
 from countersign.kube.document import get_name, get_string_map
 
 
+class _Recorded(Enum):
+    NONE = auto()
+    SOME = auto()
+    ALL = auto()
+
+
 def find_unrecorded_namespace(
-    context: Context, history: History, wanted: HistoryFilter
+    context: Context, history: History, history_filter: HistoryFilter
 ) -> Iterator[UndoFinding]:
     """Yields a failure if no selected namespace is recorded, and a warning if only some are.
 
     It checks `--all-deletions`, and a `--by` that names no agent, with `-n` or `--since`.
     """
-    is_for_people = wanted.by or context.options.all_deletions
-    if wanted.names or not (is_for_people and (wanted.namespace or wanted.since)):
+    namespace = history_filter.namespace
+    user = history_filter.by
+    is_for_people = user or context.options.all_deletions
+    if history_filter.names or not (is_for_people and (namespace or history_filter.since)):
         return
     entries = history.list_entries(history.scope)
-    matching = [entry for entry in entries if wanted.matches_entry(entry) and not entry.undo_run]
-    if wanted.by and any(entry.agents for entry in matching):
+    matching = [
+        entry for entry in entries if history_filter.matches_entry(entry) and not entry.undo_run
+    ]
+    if user and any(entry.agents for entry in matching):
         return
-    where = f"namespace {wanted.namespace}" if wanted.namespace else "this cluster"
+    where = f"namespace {namespace}" if namespace else "this cluster"
     try:
-        has_some, has_all = _find_what_is_recorded(context, matching, wanted)
-        if (has_all and wanted.namespace) or (wanted.by and _is_agent(context.cluster, wanted.by)):
+        recorded = _find_what_is_recorded(context, matching, history_filter)
+        if (recorded is _Recorded.ALL and namespace) or (user and _is_agent(context.cluster, user)):
             return
     except KubectlError as error:
         description = (
             f"Warning: undo cannot tell whether every deletion in {where} is recorded: {error}"
         )
         yield UndoFinding(
-            "", FindingCause.NOT_IN_HISTORY, description, is_failure=not error.is_forbidden
+            "", FindingReason.NOT_IN_HISTORY, description, is_failure=not error.is_forbidden
         )
         return
     consequence = "so what people or pipelines deleted there may have no copy"
-    if has_all:
+    if recorded is _Recorded.ALL:
         description = "Warning: most deletions in kube-system are not recorded, and so not undone."
-    elif has_some:
+    elif recorded is _Recorded.SOME:
         description = (
             "Warning: in some namespaces, such as kube-system, "
             f"Countersign does not record every deletion, {consequence}."
@@ -62,11 +73,11 @@ def find_unrecorded_namespace(
         description = f"Countersign does not record every deletion in {where}, {consequence}."
     yield UndoFinding(
         "",
-        FindingCause.NOT_IN_HISTORY,
+        FindingReason.NOT_IN_HISTORY,
         description,
         "Compare what is there with your own manifests or backups. "
         f"See {MANUAL}operations/undo.md#record-every-deletion",
-        is_failure=not has_some,
+        is_failure=recorded is _Recorded.NONE,
     )
 
 
@@ -76,7 +87,7 @@ def select_unrecorded(context: Context, history: History, namespaces: set[str]) 
     doubtful = namespaces - never
     for name in namespaces:
         for entry in history.by_namespace.get(name, ()):
-            if entry.always and not (entry.is_beside_approval or entry.is_cluster_copy):
+            if entry.proves_namespace_is_recorded:
                 doubtful.discard(name)
     try:
         recording = _list_recording_environments(context.cluster) if doubtful else []
@@ -86,28 +97,28 @@ def select_unrecorded(context: Context, history: History, namespaces: set[str]) 
 
 
 def _find_what_is_recorded(
-    context: Context, matching: Sequence[HistoryEntry], wanted: HistoryFilter
-) -> tuple[bool, bool]:
-    """Whether the user's deletions are recorded in some of the selected namespaces, and in all.
+    context: Context, matching: Sequence[HistoryEntry], history_filter: HistoryFilter
+) -> _Recorded:
+    """Returns in how many of the selected namespaces the user's deletions are recorded.
 
-    "All" leaves out the namespaces that no environment can record, such as kube-system. The
+    ALL leaves out the namespaces that no environment can record, such as kube-system. The
     `matching` entries answer first, since the accident may have deleted the environment too.
     """
     cluster = context.cluster
     store = context.reader.store
     never = list_unrecorded_namespaces(store.own_namespace)
-    if wanted.namespace in never:
-        return False, False
+    if history_filter.namespace in never:
+        return _Recorded.NONE
     # Without `Always`, a person has entries only if their requests require approval.
     has_copies = any(
-        entry.always or wanted.by for entry in matching if not entry.is_beside_approval
+        entry.always or history_filter.by for entry in matching if not entry.is_beside_approval
     )
-    if has_copies and wanted.namespace:
-        return True, True
+    if has_copies and history_filter.namespace:
+        return _Recorded.ALL
     recording = _list_recording_environments(cluster) if store.is_on else []
-    if wanted.namespace:
-        is_covered = not _select_uncovered(cluster, recording, [wanted.namespace])
-        return is_covered, is_covered
+    if history_filter.namespace:
+        uncovered = _select_uncovered(cluster, recording, [history_filter.namespace])
+        return _Recorded.NONE if uncovered else _Recorded.ALL
     # Look for an environment that selects every namespace, and whose exclusions others cover.
     # Checking the live namespaces is not enough, since an unrecorded one may be gone.
     has_all = any(
@@ -115,12 +126,15 @@ def _find_what_is_recorded(
         for environment in recording
         if environment.selector.is_empty
     )
-    return has_copies or bool(recording), has_all
+    if has_all:
+        return _Recorded.ALL
+    return _Recorded.SOME if has_copies or recording else _Recorded.NONE
 
 
 def _list_recording_environments(cluster: KubectlClient) -> list[ProtectedEnvironment]:
     documents = list_all_pages(cluster, f"{API_ROOT}/protectedenvironments")
-    return [found for found in map(parse_environment, documents) if found.records_every_deletion]
+    environments = map(parse_environment, documents)
+    return [environment for environment in environments if environment.records_every_deletion]
 
 
 def _select_uncovered(
@@ -137,8 +151,8 @@ def _select_uncovered(
     """
     kind = ObjectLocation("", "v1", "namespaces", "", "")
     places = {kind._replace(name=name) for name in names}
-    found = read_collection(cluster, kind, places) if places else []
-    live = {get_name(item): get_string_map(item, "metadata", "labels") for item in found}
+    namespaces = read_collection(cluster, kind, places) if places else []
+    live = {get_name(item): get_string_map(item, "metadata", "labels") for item in namespaces}
     uncovered = set(names)
     for name in names:
         labels = {"kubernetes.io/metadata.name": name, **live.get(name, {})}

@@ -9,7 +9,7 @@ from collections.abc import Sequence
 from enum import Enum, auto
 from typing import Final, NamedTuple
 
-from countersign.features.undo.cli.plan.notes import Rerun, StepCause
+from countersign.features.undo.cli.plan.notes import NoteReason, Rerun
 from countersign.features.undo.history.entry import ObjectLocation
 
 
@@ -67,7 +67,7 @@ class FindingReason(Enum):
 
 
 FindingCause = FindingReason
-NEED_CAUSES: Final = (FindingCause.NEED_ABSENT, FindingCause.ABSENT_FROM_RELEASE)
+NEED_CAUSES: Final = (FindingReason.NEED_ABSENT, FindingReason.ABSENT_FROM_RELEASE)
 
 
 class UndoFinding(NamedTuple):
@@ -100,7 +100,7 @@ class UndoFinding(NamedTuple):
 
 
 _TRY_AGAIN: Final = UndoFinding(
-    "", FindingCause.NOT_UNDONE, "", StepCause.ERROR.remedy, rerun=Rerun.SAME
+    "", FindingReason.NOT_UNDONE, "", NoteReason.ERROR.remedy, rerun=Rerun.SAME
 )
 
 
@@ -130,11 +130,13 @@ class UndoVerdict(NamedTuple):
         A stuck deletion hides the other failures, since it leads to many of them. Waiting for
         workloads is advised only if nothing else has failed.
         """
-        urgent = [found for found in self.failures if found.cause is not FindingCause.NOT_READY]
+        urgent = [
+            finding for finding in self.failures if finding.reason is not FindingReason.NOT_READY
+        ]
         if not urgent:
-            return [found for found in self.findings if found.is_next]
-        with_remedy = [found for found in urgent if found.remedy]
-        return self.select(FindingCause.STUCK) or with_remedy or [_TRY_AGAIN]
+            return [finding for finding in self.findings if finding.is_next]
+        with_remedy = [finding for finding in urgent if finding.remedy]
+        return self.select(FindingReason.STUCK) or with_remedy or [_TRY_AGAIN]
 
-    def select(self, *causes: FindingCause) -> list[UndoFinding]:
-        return [finding for finding in self.findings if finding.cause in causes]
+    def select(self, *reasons: FindingReason) -> list[UndoFinding]:
+        return [finding for finding in self.findings if finding.reason in reasons]
