@@ -77,14 +77,7 @@ def find_missed_deletions(
     selected = [change.entry for change in plan.changes if change.selected]
     windows = list(_list_windows(history_filter, selection, selected))
     if history_filter.is_for_all_time:
-        # Only unfinished steps count. A new object that stays is never marked as undone, so a gap
-        # near its creation would fail every later run.
-        steps = (step for step in plan.steps if step.writes or step.obstacles)
-        pending = (change.entry for step in steps for change in step.changes)
-        windows = [
-            _build_window(entry, entry.at - LONGEST_PRUNE, entry.at + LONGEST_PRUNE)
-            for entry in pending
-        ]
+        windows = list(_list_windows_of_unfinished_steps(plan))
     warning_windows = list(_list_windows_for_warnings(history_filter, plan))
     copies = [entry for entry in selected if entry.always]
     if not (windows or warning_windows or copies):
@@ -92,41 +85,55 @@ def find_missed_deletions(
     try:
         coverage = read_coverage(context)
     except KubectlError as error:
-        description = describe_failed_read(error)
-        remedy = NoteReason.ERROR.remedy
-        failure = UndoFinding("", FindingReason.READ_FAILED, description, remedy, True, Rerun.SAME)
+        failure = UndoFinding(
+            subject="",
+            reason=FindingReason.READ_FAILED,
+            description=describe_failed_read(error),
+            remedy=NoteReason.ERROR.remedy,
+            is_failure=True,
+            rerun=Rerun.SAME,
+        )
         findings = [failure] if _select_recorded(context, plan, windows) else []
         return MissedDeletions(findings, has_evidence=False)
     if not (coverage.served or coverage.gaps):
         return MissedDeletions([], has_evidence=False)
     if not history_filter.is_for_all_time:  # An agent's changes are recorded without `Always`.
         windows = _select_recorded(context, plan, windows)
-    remedy = "Objects may be missing, so compare the result with your own manifests or backups."
-    if not history_filter.names:
-        remedy += " If the accident began after that gap, give its time with --since."
-    findings = [
-        UndoFinding("", FindingReason.MAY_BE_MISSED, sentence, remedy, is_failure=True)
-        for sentence in describe_gaps(_wait_for_gaps(context, coverage, windows))
-    ]
-    others = describe_latest_gaps(
-        coverage,
-        context.now,
-        lambda gap: _is_within(warning_windows, gap) and not _is_within(windows, gap),
-    )
-    remedy = "If that time matters, compare the result with your own manifests or backups."
-    if history_filter.names:
-        remedy = (
-            "If a newer version was deleted in that time, it is lost, so check the restored one."
-        )
-    findings += [
-        UndoFinding("", FindingReason.MAY_BE_MISSED, f"Warning: {sentence}", remedy)
-        for sentence in others
-    ]
+
+    sentences = describe_gaps(_wait_for_gaps(context, coverage, windows))
+    findings = [_explain_gap(sentence, history_filter, is_failure=True) for sentence in sentences]
+
+    def deserves_warning(gap: Gap) -> bool:
+        return _is_within(warning_windows, gap) and not _is_within(windows, gap)
+
+    for sentence in describe_latest_gaps(coverage, context.now, deserves_warning):
+        findings.append(_explain_gap(f"Warning: {sentence}", history_filter, is_failure=False))
+
     periods = [window.period for window in windows]
     periods += [Period(entry.at, entry.at) for entry in copies]
     is_beside_approval = any(entry.is_beside_approval for entry in copies)
     has_evidence = all(map(coverage.is_known, periods)) and not is_beside_approval
     return MissedDeletions(findings, has_evidence)
+
+
+def _explain_gap(sentence: str, history_filter: HistoryFilter, *, is_failure: bool) -> UndoFinding:
+    if is_failure:
+        remedy = "Objects may be missing, so compare the result with your own manifests or backups."
+        if not history_filter.names:
+            remedy += " If the accident began after that gap, give its time with --since."
+    elif history_filter.names:
+        remedy = (
+            "If a newer version was deleted in that time, it is lost, so check the restored one."
+        )
+    else:
+        remedy = "If that time matters, compare the result with your own manifests or backups."
+    return UndoFinding(
+        subject="",
+        reason=FindingReason.MAY_BE_MISSED,
+        description=sentence,
+        remedy=remedy,
+        is_failure=is_failure,
+    )
 
 
 def _list_windows(
@@ -143,10 +150,8 @@ def _list_windows(
     for record in selection.records:
         if record.is_namespace and record.scope and record.scope.promised:
             promised_uids.add(record.target_uid)
-        if (
-            selection.kind is SelectionKind.DISKS
-            and record.target.namespace in history_filter.names
-        ):
+        is_named = record.target.namespace in history_filter.names
+        if selection.kind is SelectionKind.DISKS and is_named:
             period = Period(record.approved - LONGEST_RELEASE, record.approved)
             yield _Window(record.target.namespace, period)
     for entry in {*selected, *selection.causes}:
@@ -161,10 +166,19 @@ def _list_windows(
             continue
         times = [part.at for part in parts]
         # `at` is by a node's clock. The gaps are by the API server's, and so is `created`.
-        stored = filter(None, (selection.history.stored.get(part.name) for part in parts))
-        times += [item.created for item in stored if item.created]
+        stored_entries = [selection.history.stored.get(part.name) for part in parts]
+        times += [stored.created for stored in stored_entries if stored and stored.created]
         window = _build_window(entry, min(times), max(times) + _LONGEST_PAUSE)
         yield window._replace(margin=LONGEST_PRUNE)
+
+
+def _list_windows_of_unfinished_steps(plan: Plan) -> Iterator[_Window]:
+    for step in plan.steps:
+        # A new object that stays is never undone, so a gap near it would fail every later run.
+        if step.writes or step.obstacles:
+            for change in step.changes:
+                entry = change.entry
+                yield _build_window(entry, entry.at - LONGEST_PRUNE, entry.at + LONGEST_PRUNE)
 
 
 def _list_windows_for_warnings(history_filter: HistoryFilter, plan: Plan) -> Iterator[_Window]:

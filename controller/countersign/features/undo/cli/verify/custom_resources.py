@@ -22,7 +22,7 @@ from countersign.features.undo.cli.read.history_filter import HistoryFilter
 from countersign.features.undo.cli.read.object_names import ObjectNames
 from countersign.features.undo.cli.read.records import DeletionRecord
 from countersign.features.undo.cli.verify.verdict import FindingReason, UndoFinding
-from countersign.kube.document import trace_owners
+from countersign.kube.document import JsonObject, trace_owners
 from countersign.kube.words import format_truncated_list
 
 _MAX_LISTED: Final = 5
@@ -45,30 +45,37 @@ def find_data_left_to_controllers(
         if not list_protecting_finalizers(_get_kind(step), step.deleted_copy, exempt):
             continue
         name = plan.names.describe(step.place)
-        is_failure = owners.isdisjoint(step.old_uids) and _is_target(
-            step, history_filter, context.records
-        )
+        returns_alone = owners.isdisjoint(step.old_uids)
+        is_failure = returns_alone and _is_target(step, history_filter, context.records)
         if _is_restored(step):
             names_by_failure[is_failure].append(name)
         elif is_failure and NoteReason.WOULD_RUN_AGAIN in step.note_reasons:
-            description = (
-                f"Neither {name} nor its data returns, "
-                "and its controller may have deleted that data."
+            yield UndoFinding(
+                subject=name,
+                reason=FindingReason.DATA_LOST,
+                description=f"Neither {name} nor its data returns, "
+                "and its controller may have deleted that data.",
+                remedy=_REMEDY,
+                is_failure=True,
             )
-            yield UndoFinding(name, FindingReason.DATA_LOST, description, _REMEDY, is_failure)
 
     for is_failure, names in sorted(names_by_failure.items()):
         subject = format_truncated_list(sorted(names), _MAX_LISTED)
         opening = "Only" if is_failure else "Warning: only"
-        description = (
-            f"{opening} the manifest returns for {subject}. "
+        yield UndoFinding(
+            subject=subject,
+            reason=FindingReason.ONLY_MANIFEST,
+            description=f"{opening} the manifest returns for {subject}. "
             "Its controller may have deleted what it stood for, such as a cloud database, "
-            "and may create an empty one."
+            "and may create an empty one.",
+            remedy=_REMEDY,
+            is_failure=is_failure,
         )
-        yield UndoFinding(subject, FindingReason.ONLY_MANIFEST, description, _REMEDY, is_failure)
     if any(map(_is_disk, returning)) and any(_may_manage_disks(step, owners) for step in returning):
         description = "Warning: a disk returns as its operator left it, which may be empty."
-        yield UndoFinding("", FindingReason.OPERATED_DISK, description, _REMEDY)
+        yield UndoFinding(
+            subject="", reason=FindingReason.OPERATED_DISK, description=description, remedy=_REMEDY
+        )
 
 
 def list_warnings_of_steps(steps: Sequence[UndoStep], names: ObjectNames) -> Iterator[UndoFinding]:
@@ -76,7 +83,7 @@ def list_warnings_of_steps(steps: Sequence[UndoStep], names: ObjectNames) -> Ite
         if step.warning:
             name = names.describe(step.place)
             description = f"Warning for {name}: {describe_notes([step.warning], names)}."
-            yield UndoFinding(name, FindingReason.ADD_ON, description)
+            yield UndoFinding(subject=name, reason=FindingReason.ADD_ON, description=description)
 
 
 def warn_of_reverted_values(steps: Sequence[UndoStep], names: ObjectNames) -> Iterator[UndoFinding]:
@@ -85,14 +92,11 @@ def warn_of_reverted_values(steps: Sequence[UndoStep], names: ObjectNames) -> It
     reverted = [names.describe(step.place) for step in reverts if step.question]
     if reverted:
         subject = format_truncated_list(sorted(reverted), _MAX_LISTED)
-        description = (
-            f"Warning: only the values return for {subject}. "
-            "A controller may already have deleted data because of the reverted change."
-        )
         yield UndoFinding(
             subject=subject,
             reason=FindingReason.ONLY_VALUES,
-            description=description,
+            description=f"Warning: only the values return for {subject}. "
+            "A controller may already have deleted data because of the reverted change.",
             remedy=_REMEDY,
         )
 
@@ -114,9 +118,8 @@ def _is_restored(step: UndoStep) -> bool:
 
     An object that is already back counts too, since its data is just as gone.
     """
-    return step.is_back or bool(
-        step.deletions and step.writes and step.action is not UndoAction.DELETE
-    )
+    writes_object = step.writes and step.action is not UndoAction.DELETE
+    return step.is_back or bool(step.deletions and writes_object)
 
 
 def _is_disk(step: UndoStep) -> bool:
@@ -143,10 +146,10 @@ def _find_owners_of_workloads_and_disks(
     """
     volumes = {get_volume_name(step.deleted_copy) for step in steps if _is_disk(step)}
     owners = {record.target_uid for record in records if volumes & set(record.volume_names)}
-    by_uid = {uid: step.deleted_copy for step in steps for uid in step.old_uids}
-    dependents = [
-        step.deleted_copy
-        for step in steps
-        if _is_disk(step) or step.place.resource in BUILT_IN_POD_KINDS.get(step.place.group, ())
-    ]
+    by_uid: dict[str, JsonObject] = {}
+    dependents = []
+    for step in steps:
+        by_uid.update(dict.fromkeys(step.old_uids, step.deleted_copy))
+        if _is_disk(step) or step.place.resource in BUILT_IN_POD_KINDS.get(step.place.group, ()):
+            dependents.append(step.deleted_copy)
     return owners | trace_owners(dependents, by_uid)

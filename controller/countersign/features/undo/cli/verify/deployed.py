@@ -105,12 +105,13 @@ def _compare_release(
         is_present = any(_existed_at(revision, deletion.at) for _, revision in live_revisions)
     if is_present:
         return
-    description = (
-        f"Missing: the Helm release {release}, "
-        f"which {plan.names.describe(deletion.place)} had deployed."
-    )
     yield UndoFinding(
-        release, FindingReason.UNDEPLOYED, description, _advise(nearby, deletion), is_failure=True
+        subject=release,
+        reason=FindingReason.UNDEPLOYED,
+        description=f"Missing: the Helm release {release}, "
+        f"which {plan.names.describe(deletion.place)} had deployed.",
+        remedy=_advise(nearby, deletion),
+        is_failure=True,
     )
 
 
@@ -126,17 +127,17 @@ def _compare_inventory(
     listed = _list_inventory(RecordedKinds(context.reader, plan.history), deleted)
     if listed is None:
         yield UndoFinding(
-            owner,
-            FindingReason.UNDEPLOYED,
-            f"undo cannot tell what {owner} had deployed, because its status lists nothing.",
-            f"To see what else was deleted, run: {format_command('undo')}",
+            subject=owner,
+            reason=FindingReason.UNDEPLOYED,
+            description=f"undo cannot tell what {owner} had deployed, "
+            "because its status lists nothing.",
+            remedy=f"To see what else was deleted, run: {format_command('undo')}",
             is_failure=True,
         )
         return
     planned = {step.place.key for step in plan.steps}
-    places = [
-        place for place in listed if place.key not in planned and _should_exist(context, place)
-    ]
+    unplanned = [place for place in listed if place.key not in planned]
+    places = [place for place in unplanned if _should_exist(context, place)]
     namespaces = {place.effective_namespace for place in places}
     history = context.reader.widen(plan.history, build_scope(namespaces))
     nearby = _list_deletions_near(history, namespaces, deletion.at)
@@ -145,13 +146,16 @@ def _compare_inventory(
     lost = _select_lost(context, live, deletion.at, nearby, history)
     if lost:
         names = format_truncated_list(sorted(place.display_name for place in lost), _MAX_LISTED)
-        description = (
-            f"Missing, or created again without its data: {names}, which {owner} had deployed."
-        )
         lost_keys = {place.key for place in lost}
         copies = [entry for entry in nearby if entry.place.key in lost_keys]
-        remedy = _advise(copies, deletion)
-        yield UndoFinding(names, FindingReason.UNDEPLOYED, description, remedy, is_failure=True)
+        yield UndoFinding(
+            subject=names,
+            reason=FindingReason.UNDEPLOYED,
+            description=f"Missing, or created again without its data: {names}, "
+            f"which {owner} had deployed.",
+            remedy=_advise(copies, deletion),
+            is_failure=True,
+        )
 
 
 def _find_unreadable(owner: str, live: LiveObjects) -> Iterator[UndoFinding]:
@@ -159,14 +163,13 @@ def _find_unreadable(owner: str, live: LiveObjects) -> Iterator[UndoFinding]:
     if not unread:
         return
     names = format_truncated_list(sorted(unread), _MAX_LISTED)
-    description = f"Not checked: {owner} had deployed {names}, which cannot be read."
     has_failed = any(map(is_server_error, live.values()))
     remedy = READ_AGAIN if has_failed else "Ask a cluster administrator to check that they exist."
     yield UndoFinding(
-        names,
-        FindingReason.READ_FAILED,
-        description,
-        remedy,
+        subject=names,
+        reason=FindingReason.READ_FAILED,
+        description=f"Not checked: {owner} had deployed {names}, which cannot be read.",
+        remedy=remedy,
         is_failure=has_failed,
         rerun=Rerun.SAME if has_failed else None,
     )
@@ -234,13 +237,9 @@ def _list_deletions_near(
     history: History, namespaces: Iterable[str], time: datetime
 ) -> list[HistoryEntry]:
     """Returns the deletions in the minutes before and after `time`, except those by `undo`."""
-    return [
-        entry
-        for entry in history.list_entries(build_scope(namespaces))
-        if entry.operation == DELETE
-        and not entry.undo_run
-        and abs(entry.at - time) <= LONGEST_PRUNE
-    ]
+    entries = history.list_entries(build_scope(namespaces))
+    deletions = [entry for entry in entries if entry.operation == DELETE and not entry.undo_run]
+    return [entry for entry in deletions if abs(entry.at - time) <= LONGEST_PRUNE]
 
 
 def _advise(copies: Sequence[HistoryEntry], cause: HistoryEntry) -> str:

@@ -64,19 +64,19 @@ def find_empty_stateful_sets(context: Context, plan: Plan) -> list[UndoFinding]:
             unreadable[Need(claim.place, claim.deletion.place, Relation.PODS)] = state
         elif not is_alive(state) or _is_empty_successor(claim, state.document, context.records):
             lost[claim.deletion.place].append(claim.place.namespaced_name)
-    findings = [
-        UndoFinding(
-            plan.names.describe(place),
-            FindingReason.DATA_LOST,
-            f"The replicas of {plan.names.describe(place)} start empty, "
+    findings = []
+    for place, names in lost.items():
+        finding = UndoFinding(
+            subject=plan.names.describe(place),
+            reason=FindingReason.DATA_LOST,
+            description=f"The replicas of {plan.names.describe(place)} start empty, "
             "because the PVCs that they used are gone, and this undo does not restore them: "
             f"{format_truncated_list(names, _MAX_LISTED)}.",
-            "Restore that data from your own backups, "
+            remedy="Restore that data from your own backups, "
             f"unless `{format_command('undo')}` lists its disks.",
             is_failure=True,
         )
-        for place, names in lost.items()
-    ]
+        findings.append(finding)
     return [*findings, *explain_unknown_needs(UnmetNeeds(unreadable=unreadable))]
 
 
@@ -122,9 +122,9 @@ def _is_empty_successor(
     if volume and not get_string(live, "metadata", "annotations", _BOUND_BY_CONTROLLER):
         return False  # Its creator has chosen the volume, as `undo` does.
     # The operator may have reserved the volume of an earlier PVC for this name.
-    return not any(
-        (listed.name, listed.claim) == (volume, claim.place.namespaced_name)
-        and listed.uid != get_uid(live)
-        for record in records
-        for listed in record.volumes
-    )
+    for record in records:
+        for listed in record.volumes:
+            is_reserved = listed.name == volume and listed.claim == claim.place.namespaced_name
+            if is_reserved and listed.uid != get_uid(live):
+                return False
+    return True

@@ -59,14 +59,15 @@ def find_successors_without_copies(
     planned = {step.place for step in plan.steps}
     uncopied = list_objects_without_copies(selection.records, plan.changes)
     uids = {item.place: item.uid for item in uncopied if item.place not in planned}
-    for place, live in sorted(select_present(try_reading_live_objects(cluster, uids)).items()):
+    present = select_present(try_reading_live_objects(cluster, uids))
+    for place, live in sorted(present.items()):
         if get_uid(live) not in ("", uids[place]):
             yield UndoFinding(
-                place.display_name,
-                FindingReason.NOT_COMPARED,
-                f"Warning: a newer object has the name of {place.display_name}, "
+                subject=place.display_name,
+                reason=FindingReason.NOT_COMPARED,
+                description=f"Warning: a newer object has the name of {place.display_name}, "
                 "and this deletion has left no copy of the old one.",
-                "Compare it with your own manifests or backups.",
+                remedy="Compare it with your own manifests or backups.",
             )
 
 
@@ -75,27 +76,32 @@ def _find_missing_entries(
 ) -> Iterator[UndoFinding]:
     for record in selection.records:
         if record.lost:
-            description = f"Missing from the history: {'; '.join(record.lost)}"
-            remedy = "Restore what the history lacks from your own manifests or backups."
             yield UndoFinding(
-                "", FindingReason.NOT_IN_HISTORY, description, remedy, is_failure=True
+                subject="",
+                reason=FindingReason.NOT_IN_HISTORY,
+                description=f"Missing from the history: {'; '.join(record.lost)}",
+                remedy="Restore what the history lacks from your own manifests or backups.",
+                is_failure=True,
             )
     for user in evicted:
         yield UndoFinding(
-            "",
-            FindingReason.EVICTED,
-            f"The history was full, and has evicted copies of what {user} deleted or changed.",
-            "Objects may be missing, so compare the result with your own manifests or backups.",
+            subject="",
+            reason=FindingReason.EVICTED,
+            description="The history was full, "
+            f"and has evicted copies of what {user} deleted or changed.",
+            remedy="Objects may be missing, "
+            "so compare the result with your own manifests or backups.",
             is_failure=True,
         )
     for namespace in selection.deleted_namespaces:
         has_missed_claims = find_claims_without_entries(namespace, selection.cascades, records)
         if has_missed_claims or not _has_default_account(selection.cascades.expand([namespace])):
             yield UndoFinding(
-                namespace.place.display_name,
-                FindingReason.PARTIAL_NAMESPACE,
-                f"The history has only a part of what was in namespace {namespace.place.name}.",
-                "Apply the rest from your own manifests or backups. "
+                subject=namespace.place.display_name,
+                reason=FindingReason.PARTIAL_NAMESPACE,
+                description="The history has only a part "
+                f"of what was in namespace {namespace.place.name}.",
+                remedy="Apply the rest from your own manifests or backups. "
                 f"`{format_command('undo')}` lists any further disks.",
                 is_failure=True,
             )
@@ -106,10 +112,8 @@ def _has_default_account(entries: Sequence[HistoryEntry]) -> bool:
 
     Every namespace has one, so its absence shows that the webhook has missed deletions.
     """
-    return any(
-        (entry.place.resource, entry.place.name) == ("serviceaccounts", "default")
-        for entry in entries
-    )
+    accounts = (entry.place.name for entry in entries if entry.place.resource == "serviceaccounts")
+    return "default" in accounts
 
 
 def _find_unrestored_copies(steps: Sequence[UndoStep]) -> Iterator[UndoFinding]:
@@ -125,11 +129,11 @@ def _find_unrestored_copies(steps: Sequence[UndoStep]) -> Iterator[UndoFinding]:
             if step.revision and "--replace" in words:
                 remedy = NoteReason.REINSTALLED.remedy
             yield UndoFinding(
-                f"{step.place.display_name} of {format_time(deletion.entry.at)}",
-                FindingReason.COPY_NOT_RESTORED,
-                f"Not restored: {step.place.display_name} "
+                subject=f"{step.place.display_name} of {format_time(deletion.entry.at)}",
+                reason=FindingReason.COPY_NOT_RESTORED,
+                description=f"Not restored: {step.place.display_name} "
                 f"as it was deleted at {format_time(deletion.entry.at)}. {why}",
-                remedy,
+                remedy=remedy,
                 is_failure=True,
             )
 
@@ -138,20 +142,20 @@ def _find_lost_contents(steps: Sequence[UndoStep]) -> Iterator[UndoFinding]:
     """Yields a failure for each object that returns without its token or its external data."""
     for step in filter(_is_dead_token, steps):
         yield UndoFinding(
-            step.place.display_name,
-            FindingReason.DEAD_TOKEN,
-            f"The old token in Secret {step.place.namespaced_name} no longer works.",
-            "Kubernetes writes a new token into the restored Secret: "
+            subject=step.place.display_name,
+            reason=FindingReason.DEAD_TOKEN,
+            description=f"The old token in Secret {step.place.namespaced_name} no longer works.",
+            remedy="Kubernetes writes a new token into the restored Secret: "
             "give that to whatever logged in with the old one.",
             is_failure=True,
         )
     for data in _list_outside_data(steps):
         yield UndoFinding(
-            data,
-            FindingReason.DATA_LOST,
-            f"This undo does not restore the data of {data}, "
+            subject=data,
+            reason=FindingReason.DATA_LOST,
+            description=f"This undo does not restore the data of {data}, "
             "and cannot tell whether its operator has deleted that.",
-            "Check the data, and restore it from your own backups if it is gone.",
+            remedy="Check the data, and restore it from your own backups if it is gone.",
             is_failure=True,
         )
 
@@ -164,11 +168,11 @@ def _find_new_load_balancers(steps: Sequence[UndoStep]) -> Iterator[UndoFinding]
         changes_type = wanted_type != get_string(step.live, "spec", "type")
         if wanted_type == "LoadBalancer" and (changes_type or step.action is UndoAction.RESTORE):
             yield UndoFinding(
-                step.place.display_name,
-                FindingReason.NEW_ADDRESS,
-                f"Warning: Service {step.place.namespaced_name} gets a new load balancer, "
-                "which may have another address.",
-                "Update the DNS records and firewall rules that have the old one.",
+                subject=step.place.display_name,
+                reason=FindingReason.NEW_ADDRESS,
+                description=f"Warning: Service {step.place.namespaced_name} "
+                "gets a new load balancer, which may have another address.",
+                remedy="Update the DNS records and firewall rules that have the old one.",
             )
 
 
@@ -183,17 +187,21 @@ def _find_unsaved_metadata(
         if record.name not in sources:
             continue
         for part in record.omitted or ():
-            description = f"Too large to be saved: {part}"
-            remedy = "Add what was too large yourself, before you apply any manifest."
-            yield UndoFinding("", FindingReason.METADATA_LOST, description, remedy, is_failure=True)
+            yield UndoFinding(
+                subject="",
+                reason=FindingReason.METADATA_LOST,
+                description=f"Too large to be saved: {part}",
+                remedy="Add what was too large yourself, before you apply any manifest.",
+                is_failure=True,
+            )
         # A record without `omitted` gets only a warning: the PVC may have had nothing but labels.
         if record.kind is RecordKind.RELEASED and record.omitted is None:
             yield UndoFinding(
-                f"the annotations and requested size of PVC {record.display_name}",
-                FindingReason.BARE_CLAIM,
-                f"An older version retained PVC {record.display_name}, "
+                subject=f"the annotations and requested size of PVC {record.display_name}",
+                reason=FindingReason.BARE_CLAIM,
+                description=f"An older version retained PVC {record.display_name}, "
                 "and did not save its annotations, owner or requested size.",
-                "Add its annotations before you apply any manifest. "
+                remedy="Add its annotations before you apply any manifest. "
                 "Without them, Helm refuses the PVC, "
                 "and a database's operator may initialise the disk again: "
                 f"{MANUAL}reference/restoring.md#retained-volumes",

@@ -103,10 +103,11 @@ def _explain_releases(plan: Plan, needs: Sequence[Need]) -> Iterator[UndoFinding
             places = [need.place for need in release_needs if need.is_required == is_required]
             names = ", ".join(map(plan.names.describe, places))
             yield UndoFinding(
-                "",
-                FindingReason.ABSENT_FROM_RELEASE,
-                f"{_get_heading(is_required)} {names}, which the Helm release {release} lists.",
-                remedy if is_required else "",
+                subject="",
+                reason=FindingReason.ABSENT_FROM_RELEASE,
+                description=f"{_get_heading(is_required)} {names}, "
+                f"which the Helm release {release} lists.",
+                remedy=remedy if is_required else "",
                 is_failure=is_required,
             )
 
@@ -118,19 +119,13 @@ def _explain_objects(context: Context, plan: Plan, needs: Sequence[Need]) -> Ite
         by_object[need.place].append(need)
     remedies = _find_remedies(context, plan, needs)
     # Nothing can be created without its CRD, so those come first.
-    for place in sorted(
-        by_object, key=lambda place: (place.qualified_resource != DEFINITIONS, place)
-    ):
+    places = sorted(by_object, key=lambda place: (place.qualified_resource != DEFINITIONS, place))
+    for place in places:
         object_needs = by_object[place]
         first = object_needs[0]
-        users = {
-            plan.names.describe(need.needed_by)
-            for need in object_needs
-            if need.relation is first.relation
-        }
-        relation = _RELATIONS[first.relation].format(
-            format_truncated_list(sorted(users), _MAX_LISTED)
-        )
+        dependents = [need.needed_by for need in object_needs if need.relation is first.relation]
+        names = sorted({plan.names.describe(dependent) for dependent in dependents})
+        relation = _RELATIONS[first.relation].format(format_truncated_list(names, _MAX_LISTED))
         is_required = any(need.is_required for need in object_needs)
         remedy = remedies[first]
         # An ownerReference or a CRD's object proves that it existed. A pod template does not.
@@ -140,10 +135,10 @@ def _explain_objects(context: Context, plan: Plan, needs: Sequence[Need]) -> Ite
                 is_required = False
                 remedy = _NEVER_EXISTED
         yield UndoFinding(
-            plan.names.describe(place),
-            FindingReason.NEED_ABSENT,
-            f"{_get_heading(is_required)} {plan.names.describe(place)}, {relation}.",
-            remedy,
+            subject=plan.names.describe(place),
+            reason=FindingReason.NEED_ABSENT,
+            description=f"{_get_heading(is_required)} {plan.names.describe(place)}, {relation}.",
+            remedy=remedy,
             is_failure=is_required,
             rerun=Rerun.SAME if remedy == _LOOK_AGAIN else None,
         )
@@ -186,10 +181,11 @@ def _explain_failed_reads(unmet: UnmetNeeds) -> Iterator[UndoFinding]:
         unread = sorted({need.place.display_name for need in needs})
         names = format_truncated_list(unread, _MAX_LISTED)
         yield UndoFinding(
-            names,
-            FindingReason.READ_FAILED,
-            f"The restored objects need {names}, which cannot be read: {error.removesuffix('.')}.",
-            READ_AGAIN,
+            subject=names,
+            reason=FindingReason.READ_FAILED,
+            description=f"The restored objects need {names}, "
+            f"which cannot be read: {error.removesuffix('.')}.",
+            remedy=READ_AGAIN,
             is_failure=any(need.is_required for need in needs),
             rerun=Rerun.SAME,
         )
@@ -203,27 +199,27 @@ def _explain_unchecked(unmet: UnmetNeeds) -> Iterator[UndoFinding]:
     if unreadable := sorted({need.place.display_name for need in needs}):
         names = format_truncated_list(unreadable, _MAX_LISTED)
         yield UndoFinding(
-            names,
-            FindingReason.NEED_NOT_CHECKED,
-            "Warning: the restored objects need these, "
+            subject=names,
+            reason=FindingReason.NEED_NOT_CHECKED,
+            description="Warning: the restored objects need these, "
             f"which undo could not read with your credentials: {names}.",
-            "Ask a cluster administrator to check that they exist.",
+            remedy="Ask a cluster administrator to check that they exist.",
         )
     for release in unmet.unstored:
         yield UndoFinding(
-            release,
-            FindingReason.NEED_NOT_CHECKED,
-            f"Not checked: the restored objects are part of the Helm release {release}, "
-            "of which that namespace has no revision.",
-            "Ask the release's owner to check that all its objects exist.",
+            subject=release,
+            reason=FindingReason.NEED_NOT_CHECKED,
+            description="Not checked: the restored objects are part of "
+            f"the Helm release {release}, of which that namespace has no revision.",
+            remedy="Ask the release's owner to check that all its objects exist.",
         )
     for place in unmet.unchecked:
         yield UndoFinding(
-            place.display_name,
-            FindingReason.NEED_NOT_CHECKED,
-            f"Not checked: {place.display_name} holds a Helm release of more than {LIMITS}, "
-            "or one that undo cannot parse in full.",
-            "Ask the release's owner to check its status, and that all its objects exist.",
+            subject=place.display_name,
+            reason=FindingReason.NEED_NOT_CHECKED,
+            description=f"Not checked: {place.display_name} holds a Helm release "
+            f"of more than {LIMITS}, or one that undo cannot parse in full.",
+            remedy="Ask the release's owner to check its status, and that all its objects exist.",
         )
 
 

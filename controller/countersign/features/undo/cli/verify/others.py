@@ -60,7 +60,7 @@ def find_other_deletions(
     if plan.blockers.held:
         return  # Other commands would meet the same stuck deletion, so the next run offers them.
     if selection.advice:
-        yield UndoFinding("", FindingReason.ALSO_MEANT, "", selection.advice)
+        yield _build_hint(subject="", description="", remedy=selection.advice)
     others = _select_absent(context, plan, _list_deleted_nearby(context, plan))
     if selection.kind is SelectionKind.DELETION:
         record = selection.records[0]
@@ -71,7 +71,7 @@ def find_other_deletions(
                 f"which are not undone: {names}."
             )
             remedy = advise_on_namespace(record.target.namespace)
-            yield UndoFinding(names, FindingReason.ALSO_MEANT, description, remedy)
+            yield _build_hint(names, description, remedy)
             others = [entry for entry in others if entry.username != record.requester]
     by_namespace: defaultdict[str, list[HistoryEntry]] = defaultdict(list)
     for entry in others:
@@ -90,19 +90,26 @@ def excuse_objects_gone_again(history_filter: HistoryFilter, plan: Plan) -> Excu
     What was restored after those may have been deleted on purpose since.
     """
     reason = NoteReason.GONE_AGAIN
-    gone = {
-        step.place: note for step in plan.steps for note in step.obstacles if note.reason is reason
-    }
+    gone = {}
+    for step in plan.steps:
+        for note in step.obstacles:
+            if note.reason is reason:
+                gone[step.place] = note
     if not (gone and history_filter.is_for_all_time):
         return ExcusedPlan(plan, [])
     names = format_truncated_list(sorted(map(plan.names.describe, gone)), _MAX_LISTED)
-    command = format_command("undo", *(name for note in gone.values() for name in note.details[0]))
+    entry_names: list[str] = []
+    for note in gone.values():
+        entry_names += note.details[0]
+    remedy = f"{reason.remedy} {format_command('undo', *entry_names)}"
     description = f"Warning: what was deleted again after an earlier undo stays deleted: {names}."
-    warning = UndoFinding(
-        names, FindingReason.ALSO_MEANT, description, f"{reason.remedy} {command}"
-    )
     steps = [step for step in plan.steps if step.place not in gone]
-    return ExcusedPlan(plan._replace(steps=steps), [warning])
+    return ExcusedPlan(plan._replace(steps=steps), [_build_hint(names, description, remedy)])
+
+
+def _build_hint(subject: str, description: str, remedy: str) -> UndoFinding:
+    reason = FindingReason.ALSO_MEANT
+    return UndoFinding(subject=subject, reason=reason, description=description, remedy=remedy)
 
 
 def _offer_deletions_by_others(context: Context, plan: Plan) -> Iterator[UndoFinding]:
@@ -110,12 +117,11 @@ def _offer_deletions_by_others(context: Context, plan: Plan) -> Iterator[UndoFin
     absent = _select_absent(context, plan, list(plan.left_deleted.values()))
     for place, deletion in sorted(plan.left_deleted.items()):
         if deletion in absent:
-            yield UndoFinding(
-                place.display_name,
-                FindingReason.ALSO_MEANT,
-                f"Left deleted: {place.display_name}, because {deletion.username} deleted it, "
-                "who made none of the selected changes.",
-                "If they confirm that it was an accident, "
+            yield _build_hint(
+                subject=place.display_name,
+                description=f"Left deleted: {place.display_name}, "
+                f"because {deletion.username} deleted it, who made none of the selected changes.",
+                remedy="If they confirm that it was an accident, "
                 f"run: {format_command('undo', deletion.name)}",
             )
 
@@ -144,9 +150,8 @@ def _offer_cluster_deletions(entries: Sequence[HistoryEntry]) -> UndoFinding:
 
     More than a few are an accident of their own, whose command `undo` without arguments prints.
     """
-    names = format_truncated_list(
-        sorted(entry.place.display_name for entry in entries), _MAX_LISTED
-    )
+    objects = sorted(entry.place.display_name for entry in entries)
+    names = format_truncated_list(objects, _MAX_LISTED)
     description = (
         "In the same minutes, these cluster-scoped objects were deleted too, "
         f"and are absent or terminating: {names}."
@@ -155,23 +160,19 @@ def _offer_cluster_deletions(entries: Sequence[HistoryEntry]) -> UndoFinding:
     if len(entries) <= _MAX_LISTED:
         command = format_command("undo", *(entry.name for entry in entries))
         remedy = f"If they belong to the same accident, run: {command}"
-    return UndoFinding(names, FindingReason.ALSO_MEANT, description, remedy)
+    return _build_hint(names, description, remedy)
 
 
 def _offer_deletions(entries: Sequence[HistoryEntry]) -> UndoFinding:
     """Returns a finding that names one namespace's deleted objects, with their `undo` command."""
-    names = format_truncated_list(
-        sorted({entry.place.display_name for entry in entries}), _MAX_LISTED
-    )
+    objects = sorted({entry.place.display_name for entry in entries})
+    names = format_truncated_list(objects, _MAX_LISTED)
     users = format_truncated_list(sorted({entry.username for entry in entries}), _MAX_LISTED)
-    return UndoFinding(
-        names,
-        FindingReason.ALSO_MEANT,
-        f"In the same minutes, {users} also deleted these objects, "
-        f"which are still absent: {names}.",
-        "If they belong to the same accident, "
-        f"run: {format_command('undo', *format_all_deletions_flags(entries).split())}",
+    command = format_command("undo", *format_all_deletions_flags(entries).split())
+    description = (
+        f"In the same minutes, {users} also deleted these objects, which are still absent: {names}."
     )
+    return _build_hint(names, description, f"If they belong to the same accident, run: {command}")
 
 
 def _list_deleted_nearby(context: Context, plan: Plan) -> list[HistoryEntry]:

@@ -49,15 +49,14 @@ def find_lost_objects_of_definitions(plan: Plan) -> Iterator[UndoFinding]:
     Kubernetes deletes a CRD's objects without admission. So they have copies only if the webhook
     could list them when the CRD was deleted (history/crd_objects.py).
     """
-    deletions = [
-        _choose_best_listing(plan, step.deletions[-1].entry)
-        for step in plan.steps
-        if step.deletions and step.place.qualified_resource == DEFINITIONS
-    ]
+    deletions = []
+    terminating = set()
+    for step in plan.steps:
+        if step.deletions and step.place.qualified_resource == DEFINITIONS:
+            deletions.append(_choose_best_listing(plan, step.deletions[-1].entry))
+        if NoteReason.AWAITS_FINALIZERS in step.note_reasons:
+            terminating.add(step.place)
     uncopied: defaultdict[str, list[str]] = defaultdict(list)
-    terminating = {
-        step.place for step in plan.steps if NoteReason.AWAITS_FINALIZERS in step.note_reasons
-    }
     copies = _count_copies(plan, deletions)
     for deletion in deletions:
         name = deletion.place.name
@@ -69,11 +68,11 @@ def find_lost_objects_of_definitions(plan: Plan) -> Iterator[UndoFinding]:
             uncopied[deletion.objects_lost].append(f"{name} (except {copies[deletion.uid]} copied)")
         elif copies[deletion.uid] < deletion.object_count:
             yield UndoFinding(
-                f"some objects of the CRD {name}",
-                FindingReason.OBJECTS_LOST,
-                f"The CRD {name} had {deletion.object_count} objects, "
+                subject=f"some objects of the CRD {name}",
+                reason=FindingReason.OBJECTS_LOST,
+                description=f"The CRD {name} had {deletion.object_count} objects, "
                 f"and the history has only {copies[deletion.uid]} of them.",
-                "If it was deleted in the last minutes, run the same command again. "
+                remedy="If it was deleted in the last minutes, run the same command again. "
                 "Otherwise create the others from your own manifests or backups.",
                 is_failure=True,
             )
@@ -87,10 +86,10 @@ def find_lost_objects_of_definitions(plan: Plan) -> Iterator[UndoFinding]:
                 f"{MANUAL}reference/change-history.md#objects-of-a-deleted-crd"
             )
         yield UndoFinding(
-            "the lost objects",
-            FindingReason.OBJECTS_LOST,
-            f"Any objects of these CRDs are lost, because {why}: {listed}.",
-            advice,
+            subject="the lost objects",
+            reason=FindingReason.OBJECTS_LOST,
+            description=f"Any objects of these CRDs are lost, because {why}: {listed}.",
+            remedy=advice,
             is_failure=True,
         )
 
@@ -139,7 +138,11 @@ def find_absent_services(
             name = max(of_namespace, key=lambda entry: entry.at, default=latest).name
             remedy = f"To restore it, run: {format_command('undo', name)}"
         yield UndoFinding(
-            service.display_name, FindingReason.NO_SERVICE, "", remedy, is_failure=True
+            subject=service.display_name,
+            reason=FindingReason.NO_SERVICE,
+            description="",
+            remedy=remedy,
+            is_failure=True,
         )
 
 
@@ -165,10 +168,11 @@ def find_silent_webhooks(
         for callback in blocking:
             kinds.update(f"{resource}.{group}".rstrip(".") for group, resource in callback.kinds)
         yield UndoFinding(
-            service.display_name,
-            FindingReason.WEBHOOK_SILENT,
-            f"Service {service.namespaced_name} has no ready pod yet. "
+            subject=service.display_name,
+            reason=FindingReason.WEBHOOK_SILENT,
+            description=f"Service {service.namespaced_name} has no ready pod yet. "
             f"Until it has, {format_truncated_list(sources, _MAX_LISTED)} "
             f"can block requests for {format_truncated_list(sorted(kinds), _MAX_LISTED)}.",
-            f"To see its pods, run: {format_kubectl('-n', service.namespace, 'get', 'pods')}",
+            remedy="To see its pods, "
+            f"run: {format_kubectl('-n', service.namespace, 'get', 'pods')}",
         )

@@ -65,8 +65,13 @@ def list_unawaited(
     if will_wait:
         yield from _find_custom_resources(steps, names)
     elif any(step.place.qualified_resource in WORKLOADS for step in steps):
-        remedy = "To check that the workloads get ready (nothing is restored twice), run:"
-        yield UndoFinding("", FindingReason.NOT_AWAITED, "", remedy, rerun=Rerun.WAIT)
+        yield UndoFinding(
+            subject="",
+            reason=FindingReason.NOT_AWAITED,
+            description="",
+            remedy="To check that the workloads get ready (nothing is restored twice), run:",
+            rerun=Rerun.WAIT,
+        )
 
 
 def wait_for_readiness(
@@ -81,16 +86,15 @@ def wait_for_readiness(
     findings = []
     for place in sorted(unready):
         description = f"Not ready: {place.display_name}: {unready[place].state}."
-        findings.append(
-            UndoFinding(
-                place.display_name,
-                FindingReason.NOT_READY,
-                f"{description} {reasons.get(place, '')}".strip(),
-                "To wait again, run:",
-                is_failure=True,
-                rerun=Rerun.SAME,
-            )
+        finding = UndoFinding(
+            subject=place.display_name,
+            reason=FindingReason.NOT_READY,
+            description=f"{description} {reasons.get(place, '')}".strip(),
+            remedy="To wait again, run:",
+            is_failure=True,
+            rerun=Rerun.SAME,
         )
+        findings.append(finding)
     return WaitResult(len(workloads), findings)
 
 
@@ -142,12 +146,14 @@ def _find_suspended_jobs(steps: Sequence[UndoStep]) -> Iterator[UndoFinding]:
     patch = '{"spec":{"suspend":false}}'
     namespace, _, name = min(names).partition("/")
     listed = format_truncated_list(sorted(names), _MAX_LISTED)
+    command = format_kubectl("-n", namespace, "patch", "job", name, "-p", patch)
     yield UndoFinding(
-        listed,
-        FindingReason.NOT_AWAITED,
-        f"These Jobs are suspended, so that they do not run again, and are not awaited: {listed}. "
+        subject=listed,
+        reason=FindingReason.NOT_AWAITED,
+        description="These Jobs are suspended, so that they do not run again, "
+        f"and are not awaited: {listed}. "
         "A Helm upgrade that waits can time out on a suspended Job of its release.",
-        f"To run one again: {format_kubectl('-n', namespace, 'patch', 'job', name, '-p', patch)}",
+        remedy=f"To run one again: {command}",
     )
 
 
@@ -164,7 +170,7 @@ def _find_custom_resources(steps: Sequence[UndoStep], names: ObjectNames) -> Ite
     if custom:
         listed = format_truncated_list(sorted(custom), _MAX_LISTED)
         description = f"The readiness of custom resources is not checked: {listed}."
-        yield UndoFinding(listed, FindingReason.NOT_AWAITED, description)
+        yield UndoFinding(subject=listed, reason=FindingReason.NOT_AWAITED, description=description)
 
 
 def _wait_for_workloads(

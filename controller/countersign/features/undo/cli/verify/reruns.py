@@ -28,8 +28,10 @@ def format_rerun(
     options = context.options
     words = _list_selection_arguments(history_filter, options, plan)
     excepted = list(options.without)
-    findings = [finding for finding in verdict.findings if finding.rerun is rerun]
-    names = dict.fromkeys(name for finding in findings for name in finding.arguments)
+    names: dict[str, None] = {}  # an ordered set
+    for finding in verdict.findings:
+        if finding.rerun is rerun:
+            names.update(dict.fromkeys(finding.arguments))
     if rerun is Rerun.BY_NAME:
         return format_command("undo", *names)
     if rerun is Rerun.EXCEPT:
@@ -92,15 +94,20 @@ def _name_conflicts(
     more.
     """
     places = {finding.place for finding in verdict.failures if finding.rerun is Rerun.REPLACE}
-    steps = [step for step in plan.steps if step.place in places]
-    entries = [change.entry for step in steps for change in step.changes]
-    if any(step.is_claim for step in steps) or any(entry.operation != DELETE for entry in entries):
-        return []
-    if any(record.includes(entry) for record in records for entry in entries):
-        return []
-    if any(change.entry.owners for step in spared for change in step.changes):
-        return []
-    return [entry.name for entry in entries]
+    conflicts = [step for step in plan.steps if step.place in places]
+    names = []
+    for step in conflicts:
+        if step.is_claim:
+            return []
+        for change in step.changes:
+            entry = change.entry
+            if entry.operation != DELETE or any(record.includes(entry) for record in records):
+                return []
+            names.append(entry.name)
+    for step in spared:
+        if any(change.entry.owners for change in step.changes):
+            return []
+    return names
 
 
 def _list_spared(plan: Plan, verdict: UndoVerdict) -> Sequence[UndoStep]:

@@ -37,9 +37,13 @@ def find_stale_pods(cluster: KubectlClient, results: Sequence[StepResult]) -> li
         kind = place.resource.removesuffix("s")
         words = ("-n", place.namespace, "rollout", "restart", f"{kind}/{place.name}")
         lines.append(f"  {format_kubectl(*words)}")
-    names = ", ".join(place.display_name for place in workloads)
-    description = "Running pods may not have the values of the restored ConfigMaps and Secrets."
-    return [UndoFinding(names, FindingReason.STALE_PODS, description, "\n".join(lines))]
+    finding = UndoFinding(
+        subject=", ".join(place.display_name for place in workloads),
+        reason=FindingReason.STALE_PODS,
+        description="Running pods may not have the values of the restored ConfigMaps and Secrets.",
+        remedy="\n".join(lines),
+    )
+    return [finding]
 
 
 def _find_workloads_to_restart(
@@ -49,9 +53,8 @@ def _find_workloads_to_restart(
 
     Workloads that cannot be listed are left out.
     """
-    written = [
-        result.planned for result in results if result.planned.writes and not result.has_failed
-    ]
+    applied = [result.planned for result in results if not result.has_failed]
+    written = [step for step in applied if step.writes]
     restored = {step.place for step in written if _changes_values(step)}
     restarted = {step.place for step in written if _starts_new_pods(step)}
     namespaces = {place.namespace for place in restored}
@@ -66,8 +69,10 @@ def _find_workloads_to_restart(
                 if is_running and not restored.isdisjoint(used):
                     consumers.append(kind._replace(name=get_name(workload)))
 
-    kinds = [ObjectLocation("apps", "v1", *each, "") for each in product(_WORKLOADS, namespaces)]
-    run_concurrently(*(partial(search, kind) for kind in kinds))
+    searches = []
+    for resource, namespace in product(_WORKLOADS, namespaces):
+        searches.append(partial(search, ObjectLocation("apps", "v1", resource, namespace, "")))
+    run_concurrently(*searches)
     return sorted(set(consumers) - restarted)
 
 
@@ -80,10 +85,9 @@ def _changes_values(step: UndoStep) -> bool:
 
 
 def _starts_new_pods(step: UndoStep) -> bool:
-    template = get_mapping(step.wanted, "spec", "template")
-    return step.action is UndoAction.RESTORE or template != get_mapping(
-        step.live, "spec", "template"
-    )
+    old_template = get_mapping(step.wanted, "spec", "template")
+    live_template = get_mapping(step.live, "spec", "template")
+    return step.action is UndoAction.RESTORE or old_template != live_template
 
 
 def _list_references(tree: object, namespace: str) -> Iterator[ObjectLocation]:

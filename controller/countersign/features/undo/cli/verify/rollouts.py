@@ -141,10 +141,9 @@ def _list_blocking_pods(workload: JsonObject, unready: Sequence[JsonObject]) -> 
     for pod in unready:
         revision = get_string(pod, "metadata", "labels", "controller-revision-hash")
         ordinal = get_name(pod).rpartition("-")[2]
-        keeps_revision = ordinal.isdecimal() and int(ordinal) < first_ordinal + _get_partition(
-            workload
-        )
-        if revision != get_string(workload, "status", "updateRevision") and not keeps_revision:
+        if ordinal.isdecimal() and int(ordinal) < first_ordinal + _get_partition(workload):
+            continue  # A pod below the partition keeps its revision.
+        if revision != get_string(workload, "status", "updateRevision"):
             blocking.append(get_name(pod))
     return sorted(blocking)
 

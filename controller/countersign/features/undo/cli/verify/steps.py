@@ -62,20 +62,19 @@ def verify_steps(
     written = {step.place for step in steps if step.writes and step.changes} - failed.keys()
     live = dict(try_reading_live_objects(cluster, written - unsettled))
     live.update(read_after_pause(context, written & unsettled))
-    absent_owners = {uid for step in failed.values() for uid in step.old_uids}
+    absent_owners: set[str] = set()
+    for step in failed.values():
+        absent_owners |= step.old_uids
     results = []
     for step in steps:
+        planned = step
+        remaining = failed.get(step.place, step)
         if step.action is UndoAction.FINISH and absent_owners & get_owner_uids(step.wanted):
             # The object still waits for its owner, so this run has done nothing to it.
-            remaining = failed.get(step.place, step)
-            results.append(
-                StepResult(step.take(UndoAction.NOTHING), remaining, step.place in failed)
-            )
-            continue
-        remaining = failed.get(step.place, step)
-        if step.place in written:
+            planned = step.take(UndoAction.NOTHING)
+        elif step.place in written:
             remaining = _verify_step(cluster, step, live, steps, unsettled)
-        results.append(StepResult(step, remaining, has_failed=step.place in failed))
+        results.append(StepResult(planned, remaining, has_failed=step.place in failed))
     return results
 
 
@@ -87,17 +86,18 @@ def explain_obstacles(steps: Sequence[UndoStep], names: ObjectNames) -> Iterator
             continue
         description, _, detail = describe_notes(step.obstacles, names).partition(": ")
         # Of the obstacles that have a remedy, the last is the most specific.
-        obstacle = max(reversed(step.obstacles), key=lambda note: bool(note.reason.remedy))
+        with_remedy = [note for note in step.obstacles if note.reason.remedy]
+        obstacle = (with_remedy or step.obstacles)[-1]
         reason = obstacle.reason
         has_arguments = reason.rerun in (Rerun.BY_NAME, Rerun.EXCEPT)
         is_denied = reason is NoteReason.PODS_DENIED
         if is_denied and any(changes_pod_security(other, step) for other in skipped):
             reason = NoteReason.WITH_NAMESPACE  # No remedy: that of the namespace is enough.
         yield UndoFinding(
-            names.describe(step.place),
-            FindingReason.NOT_UNDONE,
-            description,
-            reason.remedy,
+            subject=names.describe(step.place),
+            reason=FindingReason.NOT_UNDONE,
+            description=description,
+            remedy=reason.remedy,
             is_failure=True,
             rerun=reason.rerun,
             place=step.place,

@@ -59,7 +59,12 @@ def explain_stuck_deletion(context: Context, held: Sequence[HeldObject]) -> Undo
     namespaces = {blocker.place.namespace for blocker in held if blocker.unreadable is None}
     lines += _format_rows(_describe_volumes(context.cluster, namespaces))
     return UndoFinding(
-        "", FindingReason.STUCK, "\n".join(lines), remedy, is_failure=True, rerun=Rerun.SAME
+        subject="",
+        reason=FindingReason.STUCK,
+        description="\n".join(lines),
+        remedy=remedy,
+        is_failure=True,
+        rerun=Rerun.SAME,
     )
 
 
@@ -75,13 +80,11 @@ def _describe_copies(context: Context, held: Sequence[HeldObject]) -> dict[str, 
     scope = build_scope({blocker.place.namespace for blocker in readable})
     entries = context.reader.read(scope).list_entries(scope)
     copied = {entry.uid for entry in entries if entry.operation == DELETE and not entry.lost}
+    with_copy = [blocker for blocker in readable if blocker.uid in copied]
+    without_copy = [blocker for blocker in readable if blocker.uid not in copied]
     return {
-        "With a copy in the history": name_held_objects(
-            blocker for blocker in readable if blocker.uid in copied
-        ),
-        "Without a copy, so save them": name_held_objects(
-            blocker for blocker in readable if blocker.uid not in copied
-        ),
+        "With a copy in the history": name_held_objects(with_copy),
+        "Without a copy, so save them": name_held_objects(without_copy),
         "Could not be listed": name_held_objects(blocker for blocker in held if blocker.unreadable),
     }
 

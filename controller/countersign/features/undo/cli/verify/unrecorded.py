@@ -42,23 +42,23 @@ def find_unrecorded_namespace(
     is_for_people = user or context.options.all_deletions
     if history_filter.names or not (is_for_people and (namespace or history_filter.since)):
         return
-    entries = history.list_entries(history.scope)
-    matching = [
-        entry for entry in entries if history_filter.matches_entry(entry) and not entry.undo_run
-    ]
+    entries = filter(history_filter.matches_entry, history.list_entries(history.scope))
+    matching = [entry for entry in entries if not entry.undo_run]
     if user and any(entry.agents for entry in matching):
         return
     where = f"namespace {namespace}" if namespace else "this cluster"
     try:
         recorded = _find_what_is_recorded(context, matching, history_filter)
-        if (recorded is _Recorded.ALL and namespace) or (user and _is_agent(context.cluster, user)):
+        is_namespace_recorded = namespace and recorded is _Recorded.ALL
+        if is_namespace_recorded or (user and _is_agent(context.cluster, user)):
             return
     except KubectlError as error:
-        description = (
-            f"Warning: undo cannot tell whether every deletion in {where} is recorded: {error}"
-        )
         yield UndoFinding(
-            "", FindingReason.NOT_IN_HISTORY, description, is_failure=not error.is_forbidden
+            subject="",
+            reason=FindingReason.NOT_IN_HISTORY,
+            description="Warning: undo cannot tell "
+            f"whether every deletion in {where} is recorded: {error}",
+            is_failure=not error.is_forbidden,
         )
         return
     consequence = "so what people or pipelines deleted there may have no copy"
@@ -72,10 +72,10 @@ def find_unrecorded_namespace(
     else:
         description = f"Countersign does not record every deletion in {where}, {consequence}."
     yield UndoFinding(
-        "",
-        FindingReason.NOT_IN_HISTORY,
-        description,
-        "Compare what is there with your own manifests or backups. "
+        subject="",
+        reason=FindingReason.NOT_IN_HISTORY,
+        description=description,
+        remedy="Compare what is there with your own manifests or backups. "
         f"See {MANUAL}operations/undo.md#record-every-deletion",
         is_failure=recorded is _Recorded.NONE,
     )
@@ -110,9 +110,8 @@ def _find_what_is_recorded(
     if history_filter.namespace in never:
         return _Recorded.NONE
     # Without `Always`, a person has entries only if their requests require approval.
-    has_copies = any(
-        entry.always or history_filter.by for entry in matching if not entry.is_beside_approval
-    )
+    evidence = [entry for entry in matching if not entry.is_beside_approval]
+    has_copies = any(entry.always or history_filter.by for entry in evidence)
     if has_copies and history_filter.namespace:
         return _Recorded.ALL
     recording = _list_recording_environments(cluster) if store.is_on else []
@@ -121,13 +120,10 @@ def _find_what_is_recorded(
         return _Recorded.NONE if uncovered else _Recorded.ALL
     # Look for an environment that selects every namespace, and whose exclusions others cover.
     # Checking the live namespaces is not enough, since an unrecorded one may be gone.
-    has_all = any(
-        not _select_uncovered(cluster, recording, set(environment.exclude) - never)
-        for environment in recording
-        if environment.selector.is_empty
-    )
-    if has_all:
-        return _Recorded.ALL
+    for environment in recording:
+        excluded = set(environment.exclude) - never
+        if environment.selector.is_empty and not _select_uncovered(cluster, recording, excluded):
+            return _Recorded.ALL
     return _Recorded.SOME if has_copies or recording else _Recorded.NONE
 
 

@@ -100,7 +100,11 @@ class UndoFinding(NamedTuple):
 
 
 _TRY_AGAIN: Final = UndoFinding(
-    "", FindingReason.NOT_UNDONE, "", NoteReason.ERROR.remedy, rerun=Rerun.SAME
+    subject="",
+    reason=FindingReason.NOT_UNDONE,
+    description="",
+    remedy=NoteReason.ERROR.remedy,
+    rerun=Rerun.SAME,
 )
 
 
@@ -130,9 +134,8 @@ class UndoVerdict(NamedTuple):
         A stuck deletion hides the other failures, since it leads to many of them. Waiting for
         workloads is advised only if nothing else has failed.
         """
-        urgent = [
-            finding for finding in self.failures if finding.reason is not FindingReason.NOT_READY
-        ]
+        can_wait = FindingReason.NOT_READY
+        urgent = [finding for finding in self.failures if finding.reason is not can_wait]
         if not urgent:
             return [finding for finding in self.findings if finding.is_next]
         with_remedy = [finding for finding in urgent if finding.remedy]
