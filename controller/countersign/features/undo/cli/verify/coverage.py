@@ -182,7 +182,7 @@ def _list_windows_of_unfinished_steps(plan: Plan) -> Iterator[_Window]:
 
 
 def _list_windows_for_warnings(history_filter: HistoryFilter, plan: Plan) -> Iterator[_Window]:
-    """Yields all time for a filter without `--since`, or the time since each named deletion."""
+    """Yields the time since each named deletion, or all time without names and `--since`."""
     if history_filter.is_for_all_time:
         yield _Window(history_filter.namespace or ANY_NAMESPACE, Period(BEGINNING, FOREVER))
     for step in plan.steps:

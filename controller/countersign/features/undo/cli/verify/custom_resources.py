@@ -114,11 +114,9 @@ def _may_manage_disks(step: UndoStep, owners: set[str]) -> bool:
 
 
 def _is_restored(step: UndoStep) -> bool:
-    """Whether the step restores a deleted object.
-
-    An object that is already back counts too, since its data is just as gone.
-    """
+    """Whether the deleted object exists again after this undo."""
     writes_object = step.writes and step.action is not UndoAction.DELETE
+    # An object that is already back counts too, since its data is just as gone.
     return step.is_back or bool(step.deletions and writes_object)
 
 
@@ -140,11 +138,9 @@ def _is_target(
 def _find_owners_of_workloads_and_disks(
     steps: Sequence[UndoStep], records: Sequence[DeletionRecord]
 ) -> set[str]:
-    """Returns the UIDs of the direct and indirect owners of the steps' workloads and PVCs.
-
-    The target of a deletion record counts as an owner of the volumes that the record lists.
-    """
+    """Returns the UIDs of the direct and indirect owners of the steps' workloads and PVCs."""
     volumes = {get_volume_name(step.deleted_copy) for step in steps if _is_disk(step)}
+    # The target of a deletion record counts as an owner of the volumes that the record lists.
     owners = {record.target_uid for record in records if volumes & set(record.volume_names)}
     by_uid: dict[str, JsonObject] = {}
     dependents = []

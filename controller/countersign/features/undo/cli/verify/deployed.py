@@ -2,9 +2,8 @@
 
 Deleting a Kustomization or an Application can delete all that it had deployed. This check runs
 before the plan is applied, since the restored object soon deploys everything again, with empty
-disks. A tenant may have written the object's *inventory*, the list in its status of what it
-deployed. So what is missing is only reported, and never joins the plan. The functions raise
-KubectlError.
+disks. A tenant may have written its *inventory*, the list of deployed objects in its status. So
+what is missing is only reported, and never joins the plan. The functions raise KubectlError.
 """
 
 from collections import defaultdict

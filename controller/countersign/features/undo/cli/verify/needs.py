@@ -157,11 +157,8 @@ def _is_known_not_to_have_existed(plan: Plan, place: ObjectLocation) -> bool:
 
 
 def _find_remedies(context: Context, plan: Plan, needs: Sequence[Need]) -> dict[Need, str]:
-    """Returns for each need the advice on how to get its object.
-
-    The history was searched only for what was absent while planning. For an object that has gone
-    since, the advice is to run `undo` again.
-    """
+    """Returns for each need the advice on how to get its object."""
+    # The history was searched only for what was absent while planning. The rest needs another run.
     remedies = dict.fromkeys(needs, _LOOK_AGAIN)
     searched = {place.key for place in plan.searched}
     covered = [need for need in needs if need.place.key in searched and not plan.history.denial]

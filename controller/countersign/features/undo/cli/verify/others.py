@@ -86,7 +86,7 @@ def find_other_deletions(
 def excuse_objects_gone_again(history_filter: HistoryFilter, plan: Plan) -> ExcusedPlan:
     """Replaces with a warning the steps of objects that were deleted again after an earlier undo.
 
-    Only a filter without names or `--since` gets this, since it also selects earlier accidents.
+    This applies only to a filter without names or `--since`, which also selects earlier accidents.
     What was restored after those may have been deleted on purpose since.
     """
     reason = NoteReason.GONE_AGAIN
@@ -146,16 +146,14 @@ def _list_cluster_deletions(context: Context, plan: Plan) -> list[HistoryEntry]:
 
 
 def _offer_cluster_deletions(entries: Sequence[HistoryEntry]) -> UndoFinding:
-    """Returns a finding that names deleted cluster-scoped objects, and says how to restore them.
-
-    More than a few are an accident of their own, whose command `undo` without arguments prints.
-    """
+    """Returns a hint that names deleted cluster-scoped objects, and says how to restore them."""
     objects = sorted(entry.place.display_name for entry in entries)
     names = format_truncated_list(objects, _MAX_LISTED)
     description = (
         "In the same minutes, these cluster-scoped objects were deleted too, "
         f"and are absent or terminating: {names}."
     )
+    # More than a few are an accident of their own, whose command `undo` without arguments prints.
     remedy = f"To see the commands that restore them, run: {format_command('undo')}"
     if len(entries) <= _MAX_LISTED:
         command = format_command("undo", *(entry.name for entry in entries))

@@ -95,10 +95,8 @@ def find_lost_objects_of_definitions(plan: Plan) -> Iterator[UndoFinding]:
 
 
 def _choose_best_listing(plan: Plan, deletion: HistoryEntry) -> HistoryEntry:
-    """Returns the entry of a CRD's deletion, preferring one that has listed all its objects.
-
-    A person's deletion can be recorded twice, each time with a listing and a timeout of its own.
-    """
+    """Returns the entry of a CRD's deletion, preferring one that has listed all its objects."""
+    # A person's deletion can be recorded twice, each time with a listing and a timeout of its own.
     if deletion.objects_lost:
         for stored in plan.history.stored.values():
             is_complete = stored.entry.object_count is not None and not stored.entry.objects_lost

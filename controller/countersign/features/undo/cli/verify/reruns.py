@@ -74,24 +74,20 @@ def _list_selection_arguments(
 
 
 def _format_since(since: datetime, plan: Plan) -> str:
-    """Returns `--since` as a timestamp, because a duration would select less as time passes.
-
-    The time is rounded down to a whole second, unless that could select more entries.
-    """
+    """Returns `--since` as a timestamp, because a duration would select less as time passes."""
     second = since.replace(microsecond=0)
     if any(second <= stored.entry.at < since for stored in plan.history.stored.values()):
-        return render_time_microseconds(since)
+        return render_time_microseconds(since)  # The whole second could select more entries.
     return render_time(second)
 
 
 def _name_conflicts(
     records: Sequence[DeletionRecord], plan: Plan, verdict: UndoVerdict, spared: Sequence[UndoStep]
 ) -> list[str]:
-    """Returns the names of the deletions' entries for whose objects `--replace` is advised.
+    """Returns the entry names of the deletions for whose objects `--replace` is advised.
 
-    The list is empty if those names might not select exactly these objects. A PVC is replaced
-    together with its workloads. An approved deletion, an update by Helm and an owner each select
-    more.
+    The list is empty if the names might not select just these objects. A PVC is replaced together
+    with its workloads. An approved deletion, an update by Helm and an owner each select more.
     """
     places = {finding.place for finding in verdict.failures if finding.rerun is Rerun.REPLACE}
     conflicts = [step for step in plan.steps if step.place in places]

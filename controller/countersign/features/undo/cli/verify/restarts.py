@@ -49,10 +49,7 @@ def find_stale_pods(cluster: KubectlClient, results: Sequence[StepResult]) -> li
 def _find_workloads_to_restart(
     cluster: KubectlClient, results: Sequence[StepResult]
 ) -> list[ObjectLocation]:
-    """Returns the running workloads that use restored values, and get no new pods from this undo.
-
-    Workloads that cannot be listed are left out.
-    """
+    """Returns the running workloads that use restored values, and whose pods are not replaced."""
     applied = [result.planned for result in results if not result.has_failed]
     written = [step for step in applied if step.writes]
     restored = {step.place for step in written if _changes_values(step)}
@@ -62,7 +59,7 @@ def _find_workloads_to_restart(
     consumers = []
 
     def search(kind: ObjectLocation) -> None:
-        with suppress(KubectlError):
+        with suppress(KubectlError):  # Workloads that the user may not list are left out.
             for workload in list_all_pages(cluster, kind.collection_path):
                 is_running = get_mapping(workload, "spec").get("replicas") != 0
                 used = _list_references(get_pod_spec(workload), kind.namespace)

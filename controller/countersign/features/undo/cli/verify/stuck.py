@@ -56,6 +56,7 @@ def explain_stuck_deletion(context: Context, held: Sequence[HeldObject]) -> Undo
             "Kubernetes will delete these objects with their namespace, "
             f"and they have finalizers: {names}"
         )
+    # Only their operator knows which PVCs belong to the held objects, so list all in the namespace.
     namespaces = {blocker.place.namespace for blocker in held if blocker.unreadable is None}
     lines += _format_rows(_describe_volumes(context.cluster, namespaces))
     return UndoFinding(
@@ -90,10 +91,7 @@ def _describe_copies(context: Context, held: Sequence[HeldObject]) -> dict[str, 
 
 
 def _describe_volumes(cluster: KubectlClient, namespaces: Collection[str]) -> dict[str, list[str]]:
-    """Returns the names of PVCs, under titles that say whether their volumes are retained.
-
-    Only the operator of the held objects knows which PVCs are theirs, so all in `namespaces` count.
-    """
+    """Returns the names of PVCs, under titles that say whether their volumes are retained."""
     retained = []
     unretained = []
     try:

@@ -25,6 +25,8 @@ from countersign.kube.document import get_name, get_string_map
 
 
 class _Recorded(Enum):
+    """In how many of the selected namespaces the selected user's deletions are recorded."""
+
     NONE = auto()
     SOME = auto()
     ALL = auto()

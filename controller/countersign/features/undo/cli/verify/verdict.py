@@ -131,7 +131,7 @@ class UndoVerdict(NamedTuple):
     def next_steps(self) -> list[UndoFinding]:
         """The findings whose remedies end the output.
 
-        A stuck deletion hides the other failures, since it leads to many of them. Waiting for
+        A stuck deletion gets the only remedy, since other failures follow from it. Waiting for
         workloads is advised only if nothing else has failed.
         """
         can_wait = FindingReason.NOT_READY
