@@ -1,4 +1,13 @@
-"""Groups the deletions that `recordDeletions: Always` has recorded into accidents."""
+"""Groups the deletions of `recordDeletions: Always` into accidents, for the rows of `undo`'s list.
+
+Nothing links the requests of one accident, so they are grouped by user and time:
+
+- What one user deletes in a namespace within five minutes (`LONGEST_PRUNE`) is one prune.
+- A *reaction* joins the prune before it. For example, Alice deletes a database's custom resource,
+  and its operator then deletes the PVC and a Secret.
+- One user's deletions in any namespaces are a *series*, which lasts up to half an hour, and ends at
+  a pause of over a minute. wide_accidents.py tries to give a series one row.
+"""
 
 from collections import defaultdict
 from collections.abc import Iterable, Sequence
@@ -15,14 +24,14 @@ from countersign.features.undo.history.kinds import DEFINITIONS
 
 # What a pipeline deletes in another namespace after such a pause is other work, such as a cleanup.
 _LONGEST_PAUSE: Final = timedelta(minutes=1)
-_LONGEST_SERIES: Final = timedelta(minutes=30)  # A cleaner may never pause.
+_LONGEST_SERIES: Final = timedelta(minutes=30)  # A cleanup tool may never pause.
 
 Roots = Sequence[HistoryEntry]
-"""The deletions of one accident that no other one caused, the latest first."""
+"""The roots of one accident, the latest first."""
 
 
 def group_into_accidents(roots: Iterable[HistoryEntry]) -> list[list[HistoryEntry]]:
-    """Each accident begins with its latest deletion."""
+    """Returns the roots of each accident, the latest first. No accident spans two namespaces."""
     accidents = []
     by_namespace: defaultdict[str, list[list[HistoryEntry]]] = defaultdict(list)
     for prune in _group_into_prunes(roots):
@@ -53,7 +62,7 @@ def group_across_namespaces(accidents: Sequence[Roots]) -> list[list[Roots]]:
 
 
 def _find_ends_of_series(roots: Iterable[HistoryEntry]) -> dict[HistoryEntry, HistoryEntry]:
-    """Maps each deletion to the last one that its user made before a pause."""
+    """Maps each root to the last root of its series, which identifies that series."""
     ends: dict[HistoryEntry, HistoryEntry] = {}
     following: dict[str, HistoryEntry] = {}
     for root in sorted(roots, key=lambda root: root.at, reverse=True):
@@ -66,9 +75,9 @@ def _find_ends_of_series(roots: Iterable[HistoryEntry]) -> dict[HistoryEntry, Hi
 
 
 def choose_accidents(groups: Iterable[Sequence[Roots]], limit: int) -> list[Roots]:
-    """Returns the accidents of `limit` groups.
+    """Returns the accidents of at most `limit` groups, where each group counts as one row.
 
-    The newest get half of the rows. For the other half, namespaces and CRDs come first.
+    The newest get half of the rows. For the other half, deleted namespaces and CRDs come first.
     """
     newest_first = sorted(groups, key=lambda group: group[0][0].at, reverse=True)
     older = newest_first[limit // 2 :]
@@ -77,19 +86,20 @@ def choose_accidents(groups: Iterable[Sequence[Roots]], limit: int) -> list[Root
 
 
 def _is_major(root: HistoryEntry) -> bool:
-    """Whether it deleted a namespace, or a CRD that may have had objects."""
+    """Whether the root deleted a namespace, or a CRD that may have had objects."""
     if root.place.qualified_resource == DEFINITIONS:
         return root.object_count != 0
     return root.place.qualified_resource == "namespaces"
 
 
 def _group_into_prunes(roots: Iterable[HistoryEntry]) -> list[list[HistoryEntry]]:
-    """Groups one user's deletions in a namespace, or outside all. Each begins with the latest."""
+    """Returns each user's prunes by namespace or cluster scope, each with its latest root first."""
     prunes = []
     earliest: dict[tuple[str, str, str], list[HistoryEntry]] = {}
     for root in sorted(roots, key=lambda entry: entry.at, reverse=True):
         is_namespace = root.place.qualified_resource == "namespaces"
-        # These never join a later deletion.
+        # A namespace never joins a later deletion. Nor does a cluster-scoped object that
+        # Kubernetes has deleted.
         is_last = is_namespace or not (root.author or root.place.namespace)
         within = root.uid if is_last else root.namespace_uid
         key = (root.username, root.place.effective_namespace, within)
@@ -101,9 +111,10 @@ def _group_into_prunes(roots: Iterable[HistoryEntry]) -> list[list[HistoryEntry]
 
 
 def _merge_last_reactions(prunes: Sequence[list[HistoryEntry]]) -> list[list[HistoryEntry]]:
-    """Merges a namespace's last prune with earlier ones, as when an operator cleaned up after them.
+    """Returns a namespace's prunes, with the last one merged with those to which it reacts.
 
-    Earlier ones stay apart, since `--all-deletions` would also select all that came after them.
+    Earlier reactions stay apart: a row with several users may need `--all-deletions`, which also
+    selects all later deletions. Likewise, nothing is merged if another prune overlaps in time.
     """
     earlier = sorted(prunes, key=lambda prune: min(entry.at for entry in prune))
     following = earlier.pop()
@@ -118,7 +129,7 @@ def _merge_last_reactions(prunes: Sequence[list[HistoryEntry]]) -> list[list[His
 
 
 def _is_reaction(prune: Sequence[HistoryEntry], cause: Sequence[HistoryEntry]) -> bool:
-    """Whether the prune soon followed the cause, and a controller made it or it shares a name."""
+    """Whether the prune soon followed another user's, and is a controller's or shares a name."""
     if min(entry.at for entry in prune) - cause[0].at > LONGEST_PRUNE:
         return False
     if prune[0].username == cause[0].username:

@@ -1,6 +1,8 @@
-"""Folds what an application had outside its namespace into the row whose command restores it.
+"""Merges rows of the list that one `undo` command restores together.
 
-It asks the planner, so the list and the plan agree on what belongs to an accident.
+Uninstalling an operator deletes its namespace, and also *outside* objects, such as ClusterRoles.
+Restoring the namespace restores those too, so they need no rows of their own. This module asks the
+planner which ones it would add, so that the list and the plan agree.
 """
 
 from collections import defaultdict
@@ -19,15 +21,18 @@ from countersign.kube.errors import CountersignError
 
 
 class Accident(NamedTuple):
+    """Deletions that one command restores, and that are one row of the list."""
+
     roots: Sequence[HistoryEntry]
     """The deletions that its command selects, the latest first."""
     joined: Sequence[HistoryEntry] = ()
-    """The plan adds these by itself."""
+    """The deletions of outside objects that the planner adds without being asked."""
     arguments: Sequence[str] = ()
-    """They select it, if it spans several namespaces (wide_accidents.py)."""
+    """The command's arguments if the row spans several namespaces (wide_accidents.py), or empty."""
 
 
 def fold_accidents(context: Context, found: FoundAccidents) -> list[Accident]:
+    """Returns the accidents, with outside objects moved into the accident that restores them."""
     outside = [roots for roots in found.accidents if _is_outside(roots[0])]
     inside = [roots for roots in found.accidents if not _is_outside(roots[0])]
     left = {root for roots in outside for root in roots}
@@ -43,11 +48,15 @@ def fold_accidents(context: Context, found: FoundAccidents) -> list[Accident]:
 
 
 def _is_outside(root: HistoryEntry) -> bool:
+    """Whether the object is cluster-scoped (but no Namespace), or is copied like such an object."""
     return root.is_cluster_copy or not root.place.effective_namespace
 
 
 def _went_together(entry: HistoryEntry, roots: Sequence[HistoryEntry]) -> bool:
-    """Nobody knows who has deleted a webhook configuration, so any requester may have."""
+    """Whether one user deleted the entry's object and one of the roots at about the same time.
+
+    Nobody knows who has deleted a webhook configuration, so any requester may have.
+    """
     own = [
         root for root in roots if root.author and entry.username in (root.username, UNKNOWN_USER)
     ]
@@ -57,7 +66,7 @@ def _went_together(entry: HistoryEntry, roots: Sequence[HistoryEntry]) -> bool:
 def _select_near(
     accidents: Iterable[Sequence[HistoryEntry]], entries: Iterable[HistoryEntry]
 ) -> list[Sequence[HistoryEntry]]:
-    """Returns the accidents for which `_went_together` holds with any of the entries."""
+    """Returns the accidents worth planning: those that `_went_together` with one of the entries."""
     times = defaultdict(list)
     for entry in sorted(entries, key=lambda entry: entry.at):
         times[entry.username].append(entry.at)
@@ -71,7 +80,7 @@ def _select_near(
 def _find_planned_deletions(
     context: Context, found: FoundAccidents, accidents: Sequence[Sequence[HistoryEntry]]
 ) -> dict[HistoryEntry, set[HistoryEntry]]:
-    """Returns them by the first root of each accident.
+    """Returns the deletions that each accident's plan would restore, by the accident's first root.
 
     An accident is missing if its planning fails. Each deletion then keeps its own row.
     """
@@ -80,7 +89,8 @@ def _find_planned_deletions(
     from countersign.features.undo.cli.plan.joins import join_objects  # noqa: PLC0415  # Imported lazily for a fast start
     from countersign.features.undo.cli.plan.outside_index import OutsideIndex  # noqa: PLC0415  # Likewise
 
-    # For a CRD's objects, the planner would read the whole history. This part has them already.
+    # The planner would read the whole history to find a CRD's objects. The part that was read has
+    # them already, so it is declared complete.
     history = found.history._replace(scope=EVERYTHING)
     index = OutsideIndex(context.reader, history, found.cascades)
     with suppress(CountersignError):

@@ -1,7 +1,10 @@
 """Finds the deletions of `recordDeletions: Always` of which something is left to restore.
 
-Such a deletion is called *open*. A *root* is a deletion that no other one caused, and its *cascade*
-is the root with all that it caused. The functions raise KubectlError.
+Such a deletion is called *open*. The list that `undo` prints leaves out routine deletions: finished
+hooks, temporary objects such as cert-manager's keys, old Helm revisions, and objects that exist
+again with the same contents. The user can still restore these by name.
+
+The functions raise KubectlError.
 """
 
 from collections.abc import Sequence
@@ -26,7 +29,7 @@ from countersign.kube.times import parse_optional_time
 
 _LONGEST_RECREATION: Final = timedelta(minutes=1)
 _IRREPLACEABLE_KINDS: Final = ("namespaces", "secrets", CLAIMS)
-"""A controller can make these again, but not with their old contents."""
+"""The kinds that a controller can create again, but not with their old contents."""
 
 
 def list_open_roots(
@@ -35,18 +38,19 @@ def list_open_roots(
     cascades: Cascades,
     records: Sequence[DeletionRecord],
 ) -> list[HistoryEntry]:
-    """Returns the roots that the list offers to restore, besides the deletions of the `records`.
-
-    A root is offered if its object is absent, terminating or unreadable. If a newer object has its
-    name, it is offered unless every object of its cascade has been replaced (`_find_replaced`).
-    """
+    """Returns the roots that the list offers to restore, besides the deletions of the `records`."""
     return select_unrestored(reader, history, find_open_cascades(history, cascades, records))
 
 
 def select_unrestored(
     reader: HistoryReader, history: History, open_entries: dict[HistoryEntry, list[HistoryEntry]]
 ) -> list[HistoryEntry]:
-    """Applies the rules of `list_open_roots` to these roots, each with its open deletions."""
+    """Returns the roots that need a restore. `open_entries` maps roots to their open deletions.
+
+    A root needs one if its object is absent, terminating or unreadable. If a newer object has its
+    name, it needs one unless every object of its cascade has been replaced (`_find_replaced`).
+    Cleanups and outdated Helm revisions never do, and are removed from `open_entries`.
+    """
     for cleanup in find_cleanups(reader, history, list(open_entries)):
         del open_entries[cleanup]
     for revision in find_outdated_revisions(reader.cluster, open_entries):
@@ -70,9 +74,10 @@ def select_unrestored(
 def find_open_cascades(
     history: History, cascades: Cascades, records: Sequence[DeletionRecord]
 ) -> dict[HistoryEntry, list[HistoryEntry]]:
-    """Returns the open deletions of each cascade by its root, if `Always` has recorded one of them.
+    """Returns the open deletions of each cascade, by its root.
 
-    It leaves out Kubernetes' own housekeeping, and the roots that belong to one of the `records`.
+    A cascade counts only if `recordDeletions: Always` has recorded one of those. Kubernetes' own
+    housekeeping is left out, and so are the roots that belong to one of the `records`.
     """
     latest = {entry.place: entry for entry in cascades.deletions.values()}
     open_entries = {}

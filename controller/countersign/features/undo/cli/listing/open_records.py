@@ -1,7 +1,8 @@
-"""Finds the deletion records of which something is left to restore.
+"""Finds the *open* deletion records: those of which something is left to restore.
 
-The operator marks a record as undone once its volumes are bound again, which is before the other
-objects return. So only the history's marks show whether a run has restored those.
+A record keeps its row in `undo`'s list until each of its copies is restored. The record itself
+cannot show that: the operator marks it as undone once its volumes are bound again, which is before
+the other objects return. So this module checks which entries `undo` has marked as undone.
 """
 
 from collections.abc import Mapping, Sequence
@@ -24,23 +25,28 @@ from countersign.kube.document import JsonObject
 
 
 class RetainedVolumes(NamedTuple):
+    """The retained PersistentVolumes, or the error that prevented listing them."""
+
     by_name: Mapping[str, JsonObject]
     error: KubectlError | None = None
 
 
 class OpenRecord(NamedTuple):
+    """A deletion record, with what its row in the list needs."""
+
     record: DeletionRecord
     target: HistoryEntry | None
     """The deletion of the record's target, if the history has it."""
     deletions: Sequence[HistoryEntry]
-    """All that its row stands for."""
+    """The entries of all deletions that the row covers."""
     volumes: Sequence[RecordedVolume]
     is_partly_restored: bool
     unknown: Unknown | None
+    """What could not be read for the row, if anything."""
 
     # reactions.py sets the following fields.
     reactions: Sequence[HistoryEntry] = ()
-    """What an operator deleted because of this deletion, the oldest first."""
+    """What an application's operator deleted because of this deletion, the oldest first."""
     is_enough: bool = True
     """Whether selecting the record also restores all its reactions."""
 
@@ -59,10 +65,10 @@ def list_open_records(
     volumes: RetainedVolumes,
     failed: Mapping[str, FailedRead],
 ) -> list[OpenRecord]:
-    """Leaves out the records that are discarded or restored. `records` has the newest first.
+    """Returns the records that are neither discarded nor restored. `records` has the newest first.
 
-    Once a run has begun, a record stays for each copy that no run has restored. It also stays if
-    one of its volumes is released, and no newer record lists it.
+    Once its undo has begun, a record stays open while one of its copies is not restored. It also
+    stays open if one of its volumes is released, and no newer record lists that volume.
     """
     latest = {entry.place.key: entry.uid for entry in found.cascades.deletions.values()}
     described = []
@@ -96,6 +102,7 @@ def _describe_record(
     volumes: RetainedVolumes,
     failure: FailedRead | None,
 ) -> OpenRecord:
+    """Collects the deletions and volumes of a record, and notes a read that has failed."""
     entries = [] if found.history.denial else list_entries_of_record(found.history, record)
     attempts = [entry for entry in entries if entry.uid == record.target_uid]
     target = max(attempts, key=lambda entry: entry.at, default=None)

@@ -1,8 +1,11 @@
 """Moves what an operator has deleted because of an approved deletion into that deletion's row.
 
+For example, reviewers approve deleting a database's custom resource, and the database's operator
+then deletes its PVC and a Secret. The list that `undo` prints shows all three in one row.
+
 Such a *reaction* has no ownerReferences that lead to the approved deletion. For a PVC, the deletion
-record or a deleted workload shows that it belongs there. For all else only the times do, as after a
-person's deletion (accidents.py).
+record or a deleted workload shows that it belongs there. Other objects are matched by the times of
+their deletions, as in accidents.py.
 """
 
 from collections import defaultdict
@@ -29,7 +32,7 @@ def fold_reactions(
     records: Sequence[OpenRecord],
     volumes: Mapping[str, JsonObject],
 ) -> tuple[FoundAccidents, list[OpenRecord]]:
-    """Returns the accidents and the records that still need rows. `records` has the newest first."""
+    """Moves reactions from the accidents to the records. `records` has the newest first."""
     released: defaultdict[str, list[DeletionRecord]] = defaultdict(list)
     approved: defaultdict[str, dict[HistoryEntry, str]] = defaultdict(dict)
     for listed in records:
@@ -66,9 +69,9 @@ def _list_claims(
     disks: Sequence[DeletionRecord],
     volumes: Mapping[str, JsonObject],
 ) -> set[str]:
-    """Returns the UIDs of the PVCs that the record lists, or that its plan takes from the `disks`."""
+    """Returns the UIDs of the record's PVCs, and of those `disks` that its plan would restore."""
     uids = {volume.uid for volume in listed.record.volumes}
-    # No copy of these is sealed, so loading them sends no request.
+    # No workload's copy is stored in a Secret, so loading these copies sends no request.
     workloads = [entry for entry in listed.deletions if disks and entry.place.group == "apps"]
     changes = reader.load_changes(found.history, workloads, workloads)
     steps = plan_undo(changes, {entry.place: Absent() for entry in workloads})
@@ -80,7 +83,10 @@ def _list_claims(
 
 
 def _may_be_reaction(claim: HistoryEntry, record: DeletionRecord) -> bool:
-    """An operator may be days late, but what it deletes after an undo has another cause."""
+    """Whether a controller deleted the PVC, and did so before any undo of the record.
+
+    An operator may be days late, but what it deletes after an undo has another cause.
+    """
     return is_by_controller(claim) and (record.undone_at is None or claim.at < record.undone_at)
 
 
@@ -114,12 +120,17 @@ def _find_causes(
 
 
 def _may_follow(entry: HistoryEntry, target: HistoryEntry) -> bool:
-    """Only a custom resource has an operator. The target's name selects its namesakes anyway."""
+    """Whether the entry may be a reaction to the target's deletion, whatever their times.
+
+    A controller's deletion counts only after that of a custom resource, since only those have
+    operators. An object with the target's name always counts, since that name selects it anyway.
+    """
     has_operator = is_custom_resource_group(target.place.group)
     return entry.place.name == target.place.name or (has_operator and is_by_controller(entry))
 
 
 def _is_part_of(entry: HistoryEntry, target: HistoryEntry) -> bool:
+    """Whether the object's name contains the target's, as `data-db-0` contains `db`."""
     return f"-{target.place.name}-" in f"-{entry.place.name}-"
 
 
@@ -129,7 +140,10 @@ def _add_to_records(
     reactions: Mapping[str, Sequence[HistoryEntry]],
     holders: Mapping[str, str],
 ) -> list[OpenRecord]:
-    """A released disk that returns with an approved deletion gets no row of its own."""
+    """Returns the records, each with its reactions and the released disks that it restores.
+
+    The record of such a disk is left out, so that it gets no row of its own.
+    """
     restored_by = dict(holders)
     for name, roots in reactions.items():
         restored_by.update((entry.uid, name) for entry in found.cascades.expand(roots))

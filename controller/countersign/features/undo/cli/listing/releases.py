@@ -1,4 +1,8 @@
-"""Says what the deletion of one of Helm's revisions means for its release."""
+"""Works out what the deletion of a Helm revision means for its release.
+
+Helm stores each revision in a Secret or ConfigMap. The list that `undo` prints names a release that
+was uninstalled, but leaves out the deleted revisions of a release that has been deployed since.
+"""
 
 from collections.abc import Iterable
 from datetime import datetime
@@ -17,7 +21,10 @@ from countersign.kube.times import parse_optional_time
 def list_uninstalled_releases(
     reader: HistoryReader, history: History, deletions: Iterable[HistoryEntry]
 ) -> list[str]:
-    """Helm marks the last revision before it deletes any. Raises KubectlError."""
+    """Returns the releases that the deletions uninstalled, as NAMESPACE/NAME. Raises KubectlError.
+
+    The copy of the last revision shows that, since Helm sets its status before it deletes any.
+    """
     latest = {}
     for entry in sorted(deletions, key=lambda entry: parse_revision_name(entry.place)):
         if release := parse_revision_name(entry.place)[0]:
@@ -46,7 +53,7 @@ def find_outdated_revisions(
 
 
 def _read_deployment_time(cluster: KubectlClient, path: str, release: str) -> datetime | None:
-    """Returns None unless the release is known to be deployed."""
+    """Returns when the release's deployed revision was created, or None if none can be read."""
     selector = f"owner=helm,status=deployed,name={release.partition('/')[2]}"
     try:
         revision = next(list_all_pages(cluster, path, selector), None)

@@ -1,6 +1,12 @@
-"""Lists the deletions that can be undone, each with the arguments that select it.
+"""Lists the deletions that can be undone, each with the `undo` command that selects it.
 
-A row shows an object's name only if `decide_name` takes that name to mean the row.
+The list has one row for each accident, the newest first. It shows all approved deletions and
+retained disks, and up to `_MAX_ACCIDENTS` other accidents. `--list-all` shows all, and gives each
+namespace its own row.
+
+A command has an object's name, as in `undo shop/db`, only if `decide_name` takes that name to mean
+the row. Otherwise it has the name of an entry or a record, or flags with `--since`. Those flags
+also select later deletions.
 """
 
 import shlex
@@ -75,12 +81,13 @@ _MAX_RELEASES: Final = 2
 def print_restorable_deletions(
     cluster: KubectlClient, terminal: Terminal, now: datetime, *, list_all: bool = False
 ) -> None:
-    """Raises CountersignError."""
+    """Prints the list, and warns of gaps in the history. Raises CountersignError."""
     records, volumes, reader = run_concurrently(
         lambda: list_deletion_records(cluster, terminal),
         lambda: try_listing_volumes(cluster),
         lambda: TolerantHistoryReader(cluster),
     )
+    # Find what is left to restore, and group it.
     found = find_accidents(reader, records, sys.maxsize if list_all else _MAX_ACCIDENTS)
     history = found.history
     executed, failed = try_selecting_executed(cluster, reader, history, records)
@@ -88,6 +95,7 @@ def print_restorable_deletions(
     found, restorable = fold_reactions(reader, found, restorable, volumes.by_name)
     context = Context(cluster, terminal, UndoOptions(), now, reader, records)
     accidents = fold_accidents(context, found)
+    # Read what each name that a command might have would mean to `undo`.
     names = {name for accident in accidents for name in _group_by_name(accident.roots)}
     for listed in restorable:
         names.update((listed.record.display_name, *listed.record.namespaces))
@@ -101,6 +109,7 @@ def print_restorable_deletions(
         approved={},
         volumes=volumes.by_name,
     )
+    # Choose the rows, and print them.
     has_more = found.has_more
     if not list_all:
         accidents = merge_wide_accidents(reader, found, accidents, partial(_find_name, facts))
@@ -139,7 +148,7 @@ def _add_records(
         rows.append(row._replace(volumes=released, until=until))
     left = [listed for listed in records if listed.record.name not in covered]
     record_rows = _build_record_rows(facts, history, left, volumes)
-    # Somebody else may have deleted the target of an approval.
+    # An accident may repeat a record's row, if somebody else deleted the target of the approval.
     commands = {row.arguments for row in record_rows}
     rows = [row for row in rows if row.arguments not in commands]
     return sorted([*rows, *record_rows], key=lambda row: row.at, reverse=True)
@@ -173,6 +182,7 @@ def _build_accident_row(
 
 
 def _rank_as_subject(facts: NameFacts, root: HistoryEntry) -> tuple[bool, int]:
+    """Ranks the root as a row's title: namespaces and CRDs highest, then by size of cascade."""
     is_holder = root.place.qualified_resource in ("namespaces", DEFINITIONS)
     return is_holder, len(facts.cascades.expand([root]))
 
@@ -245,14 +255,14 @@ def _group_by_name(roots: Sequence[HistoryEntry]) -> dict[str, list[HistoryEntry
 
 
 def _find_name(facts: NameFacts, roots: Sequence[HistoryEntry]) -> str:
-    """Returns the name that selects these deletions among several names, or "" if none does."""
+    """Returns the name that selects these deletions in a command with several names, or ""."""
     name = _name_object(roots[0].place)
     is_named = _means_deletions(facts, decide_one_of_several_names(facts, name), roots)
     return name if is_named and name.isprintable() else ""
 
 
 def _format_arguments(facts: NameFacts, roots: Sequence[HistoryEntry]) -> str:
-    """Returns the arguments with which `undo` selects an accident. `roots` has the latest first."""
+    """Returns the arguments with which `undo` selects an accident. `roots` are latest first."""
     groups = _group_by_name(roots)
     if len(groups) > 1:
         return shlex.join(
@@ -275,7 +285,10 @@ def _build_record_rows(
     records: Sequence[OpenRecord],
     volumes: Mapping[str, JsonObject],
 ) -> list[DeletionRow]:
-    """Of several disks with one PVC name, only the newest has that name in its command."""
+    """Returns the rows of the records, which must be given newest first.
+
+    Of several disks with one PVC name, only the newest has that name in its command.
+    """
     rows = []
     taken = set()
     for listed in records:
@@ -308,7 +321,7 @@ def _build_record_rows(
 
 
 def _format_record_arguments(facts: NameFacts, history: History, listed: OpenRecord) -> str:
-    """Returns the arguments that select a record's deletion, and the operator's reactions to it."""
+    """Returns the arguments that select a record's deletion, and an operator's reactions to it."""
     record = listed.record
     meaning = decide_name(facts, record.display_name)
     if listed.target and listed.reactions:
@@ -327,7 +340,7 @@ def _format_record_arguments(facts: NameFacts, history: History, listed: OpenRec
 def _has_later_deletions(
     history: History, first: HistoryEntry, own: Sequence[HistoryEntry]
 ) -> bool:
-    """Whether `--all-deletions` would select more than `own`. `--since` has whole seconds."""
+    """Whether `--all-deletions` from the whole second of `first` would select more than the row."""
     uids = {entry.uid for entry in own}
     scope = build_scope([first.place.namespace])._replace(since=first.at.replace(microsecond=0))
     return any(
@@ -362,14 +375,14 @@ def _merge_disks_of_namespaces(
 
 
 def _means_one_disk_per_claim(meaning: Meaning) -> bool:
-    """Whether a name means retained disks, and the user need not choose among them for any PVC."""
+    """Whether a name means retained disks, and no PVC has several to choose from."""
     if not isinstance(meaning, RetainedDisks):
         return False
     return not any(len(disks) > 1 for disks in meaning.choices)
 
 
 def _build_namespace_row(namespace: str, disk_rows: Sequence[DeletionRow]) -> DeletionRow:
-    """`disk_rows` has the latest first. Each has one user and one volume."""
+    """Merges rows that each have one user and one volume. `disk_rows` has the latest first."""
     return disk_rows[0]._replace(
         users=list(dict.fromkeys(row.users[0] for row in disk_rows)),
         subject=f"{len(disk_rows)} PVCs in namespace {namespace}",
@@ -380,6 +393,7 @@ def _build_namespace_row(namespace: str, disk_rows: Sequence[DeletionRow]) -> De
 
 
 def _means_record(facts: NameFacts, meaning: Meaning, record: DeletionRecord) -> bool:
+    """Whether a name with this meaning selects the record's deletion."""
     deletion = facts.cascades.deletions.get(record.target_uid)
     if isinstance(meaning, DeletionInHistory) and deletion:
         return _means_deletions(facts, meaning, [deletion])

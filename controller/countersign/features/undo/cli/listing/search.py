@@ -1,7 +1,8 @@
-"""Finds the accidents that the list shows, and reads only their namespaces.
+"""Finds the accidents for `undo`'s list, and reads the history only of their namespaces.
 
 The headers of the entries that `recordDeletions: Always` has written give the *candidates*. Whether
-one is still open shows only in the whole history of its namespaces, and in the live objects.
+a candidate is *open*, with something left to restore, shows only in the whole history of its
+namespaces, and in the live objects. So candidates are checked in batches until the list is full.
 """
 
 from collections.abc import Sequence
@@ -30,11 +31,15 @@ from countersign.features.undo.history.entry import HistoryEntry
 
 
 class FoundAccidents(NamedTuple):
+    """The accidents that the list shows, and what was read to find them."""
+
     history: History
-    """It covers the accidents with their cascades, and the deletion records."""
+    """The part of the history that covers the accidents and the deletion records."""
     cascades: Cascades
     accidents: Sequence[Sequence[HistoryEntry]]
+    """The roots of each accident, the latest first."""
     has_more: bool
+    """Whether accidents or unchecked candidates were left out because of the limit."""
     recorded: Cascades
     """All that `recordDeletions: Always` has recorded, also outside `history`."""
 
@@ -42,7 +47,7 @@ class FoundAccidents(NamedTuple):
 def find_accidents(
     reader: HistoryReader, records: Sequence[DeletionRecord], limit: int
 ) -> FoundAccidents:
-    """Raises KubectlError."""
+    """Returns enough open accidents for `limit` rows, or all if fewer. Raises KubectlError."""
     recorded = Cascades(reader.list_always_recorded())
     base = _choose_base_scope(recorded, records)
     # Each read makes the API server scan the whole history, so the first batch includes `base`.
@@ -70,7 +75,11 @@ def _locate(cascades: Cascades, roots: Sequence[HistoryEntry]) -> HistoryScope:
 
 
 def _choose_base_scope(recorded: Cascades, records: Sequence[DeletionRecord]) -> HistoryScope:
-    """Without `Always`, only the records' deletions matter, and their namesakes just before."""
+    """Returns the part of the history that the list needs whichever accidents it shows.
+
+    If `recordDeletions: Always` has recorded nothing, only the records' deletions matter, and those
+    of objects with the same names just before.
+    """
     scope = build_scope_of_records(records)
     if recorded.deletions:
         namespaces = [namespace for record in records for namespace in record.namespaces]

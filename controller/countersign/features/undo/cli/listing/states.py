@@ -1,4 +1,8 @@
-"""Reads the objects of all rows at once, to say which are still terminating, and which unknown."""
+"""Marks rows of `undo`'s list as "still terminating" or "state unknown".
+
+A row's state is unknown if `undo` cannot read one of its objects or copies. Such a row stays in the
+list, although it may need no undo.
+"""
 
 from collections.abc import Sequence
 
@@ -16,6 +20,7 @@ from countersign.kube.document import get_uid, is_terminating
 def add_states(
     reader: TolerantHistoryReader, history: History, rows: Sequence[DeletionRow]
 ) -> list[DeletionRow]:
+    """Returns the rows with `is_terminating` and `unknown` set. Reads all their objects at once."""
     places = [entry.place for row in rows for entry in _list_outermost(row.deletions)]
     live = try_reading_live_objects(reader.cluster, places)
     uids = {get_uid(found) for found in select_present(live).values() if is_terminating(found)}
@@ -30,7 +35,10 @@ def add_states(
 
 
 def _list_outermost(deletions: Sequence[HistoryEntry]) -> list[HistoryEntry]:
-    """A namespace terminates as long as any object in it, so it stands for those."""
+    """Returns the deletions, except those inside a namespace whose own deletion is among them.
+
+    A namespace terminates as long as any object in it, so reading the namespace is enough.
+    """
     uids = {entry.uid for entry in deletions}
     return [
         entry for entry in deletions if not (entry.place.namespace and entry.namespace_uid in uids)
@@ -38,7 +46,7 @@ def _list_outermost(deletions: Sequence[HistoryEntry]) -> list[HistoryEntry]:
 
 
 def _find_unreadable(history: History, row: DeletionRow, live: LiveObjects) -> Unknown | None:
-    """Of the objects that are left to restore, it prefers the row's subject."""
+    """Returns an unreadable object that is left to restore, preferably the row's subject."""
     unknown = None
     for entry in _list_outermost(row.deletions):
         found = live[entry.place]

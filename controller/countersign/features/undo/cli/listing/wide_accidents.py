@@ -1,4 +1,8 @@
-"""Gives an accident in several namespaces one row, if one command selects it and nothing else.
+"""Gives a *wide* accident, which spans several namespaces, one row in `undo`'s list.
+
+For example, a prune of 40 namespaces gets one row, whose command has `--by` and `--since`. If those
+flags would also undo other work, such as a later cleanup, or would miss what an operator deleted in
+reaction, the command has names instead. A part that no name selects then keeps its own row.
 
 The functions raise KubectlError.
 """
@@ -29,9 +33,13 @@ def merge_wide_accidents(
     accidents: Sequence[Accident],
     find_name: Callable[[Roots], str],
 ) -> list[Accident]:
-    """`find_name` returns the name that selects an accident among several names, or ""."""
+    """Returns the accidents, with the parts of each wide accident merged into one.
+
+    `find_name` returns the name that selects an accident in a command with several names, or "".
+    """
     left = {accident.roots[0]: accident for accident in accidents}
-    # Somebody on call for one namespace needs the command for that one.
+    # An accident whose object is unreadable is not merged: somebody who is on call for one
+    # namespace needs the command for that one.
     live = try_reading_live_objects(reader.cluster, (root.place for root in left))
     known = [left[root].roots for root in left if not isinstance(live[root.place], Unreadable)]
     groups = list(filter(_is_wide, group_across_namespaces(known)))
@@ -58,7 +66,7 @@ def merge_wide_accidents(
 
 
 def describe_namespaces(roots: Roots) -> str:
-    """For example: 2 deleted namespaces and 3 other namespaces (a, b, c and 2 more)."""
+    """Returns a text such as "2 deleted namespaces and 3 other namespaces (a, b, c and 2 more)"."""
     deleted = {root.place.name for root in roots if root.place.qualified_resource == "namespaces"}
     others = {root.place.namespace for root in roots} - deleted - {""}
     nouns = {"deleted namespace": deleted, "other namespace" if deleted else "namespace": others}
@@ -71,6 +79,7 @@ def _is_wide(group: Iterable[Roots]) -> bool:
 
 
 def _find_start(group: Iterable[Roots]) -> datetime:
+    """Returns the time of the group's first deletion, in whole seconds as for `--since`."""
     return min(roots[-1].at for roots in group).replace(microsecond=0)
 
 
@@ -95,6 +104,6 @@ def _would_undo_more(
             steps = plan_undo(reader.load_bodies(history, [entry]), live)
             if any(step.action is not UndoAction.NOTHING for step in steps):
                 return True
-    # The command would fail over an object that is gone again.
+    # The command would fail if an object that an earlier run has restored is gone again.
     restored = {entry.place for entry in others if entry.name in history.undone}
     return not all(map(is_alive, try_reading_live_objects(reader.cluster, restored).values()))

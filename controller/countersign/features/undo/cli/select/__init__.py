@@ -3,8 +3,8 @@
 Start with `select` in `arguments.py`, which turns the arguments into a `Selection`
 (`selection.py`). It first reads the part of the history that `scope.py` chooses. For a single name,
 `name_facts.py` then reads what is known about it, and `names.py` decides what it means. Several
-names, `--by`, `--since` and `-n` are a filter over the recorded changes. Before all that, `words.py`
-says whether two words of the command line are one name or two.
+names, `--by`, `--since` and `-n` are a filter over the recorded changes. Before all that,
+`words.py` says whether two words of the command line are one name or two.
 
 Four files each know one thing that can be selected:
 

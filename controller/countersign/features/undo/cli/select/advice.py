@@ -1,7 +1,7 @@
-"""Names the commands for a name or a filter that selects less than the user may have meant.
+"""Suggests other commands when a name or a filter selects less than the user may have meant.
 
-A tool such as `helm uninstall` deletes object by object, some with approval and some without. No
-single deletion covers them all.
+For example, `helm uninstall` deletes the objects in `shop` one by one, some with approval and some
+without. No single deletion covers them all, so `undo shop` finds none, and suggests `undo -n shop`.
 """
 
 import re
@@ -26,8 +26,8 @@ _MAX_LISTED: Final = 5
 def describe_contents_of_namespace(
     history: History, records: Sequence[DeletionRecord], name: str
 ) -> str:
-    """Describes what can be undone in the namespace with this name, or returns "" if nothing can."""
-    if not history.covers_namespace(name):  # It names a change, or an object in a namespace.
+    """Returns advice on what can be undone in the namespace `name`, or "" if nothing can."""
+    if not history.covers_namespace(name):  # `name` is a change, or an object in a namespace.
         return ""
     changed = {
         entry.place.display_name
@@ -48,14 +48,17 @@ def describe_contents_of_namespace(
 
 
 def advise_on_namespace(namespace: str) -> str:
+    """Returns the commands that list and undo agents' changes in the namespace, as a message."""
     return (
-        f"To list what agents changed or deleted in it, run: {format_command('changes', '-n', namespace)}\n"
-        f"To undo all of that, or a part with --by AGENT or --since TIME, run: {format_command('undo', '-n', namespace)}"
+        f"To list what agents changed or deleted in it, "
+        f"run: {format_command('changes', '-n', namespace)}\n"
+        f"To undo all of that, or a part with --by AGENT or --since TIME, "
+        f"run: {format_command('undo', '-n', namespace)}"
     )
 
 
 def suggest_authors(reader: HistoryReader, history: History, wanted: HistoryFilter) -> str | None:
-    """Says who has deleted or changed something in the filter's time and namespace.
+    """Returns a message that lists who has made changes in the filter's time and namespace.
 
     The names that are most like `--by` come first. Returns None if there is nobody, or if `--by` is
     one of them, and so is not misspelt. Raises KubectlError.
@@ -89,7 +92,10 @@ def suggest_authors(reader: HistoryReader, history: History, wanted: HistoryFilt
 
 
 def suggest_matching_filters(reader: HistoryReader, history: History, namespace: str) -> str:
-    """Says which filters match changes in the namespace, or in any if it is "". Raises KubectlError."""
+    """Returns a message that lists the values of `--by` and `-n` that match the most changes.
+
+    An empty `namespace` means all namespaces. Raises KubectlError.
+    """
     scope = build_scope([namespace]) if namespace else EVERYTHING
     scope = scope._replace(is_ordinary=True)
     counts: Counter[str] = Counter()
@@ -102,5 +108,9 @@ def suggest_matching_filters(reader: HistoryReader, history: History, namespace:
             f"No recorded change matches. Try one of these selections (number of changes): {found}."
         )
     if namespace:
-        return f"No recorded change matches. The history has no change by an agent in namespace {namespace}. To list those in all namespaces, run: {format_command('changes')}"
+        return (
+            "No recorded change matches. "
+            f"The history has no change by an agent in namespace {namespace}. "
+            f"To list those in all namespaces, run: {format_command('changes')}"
+        )
     return "No recorded change matches. The history has no change by an agent."

@@ -1,4 +1,11 @@
-"""Turns the arguments of `undo` into a Selection. The functions raise CountersignError."""
+"""Turns the arguments of `undo` into a Selection. The functions raise CountersignError.
+
+The arguments have one of three forms:
+
+- `undo -n shop --all-deletions --since 1h` selects everybody's deletions (causes.py).
+- `undo shop/db` has a single name, which may mean a deletion, disks or a change (names.py).
+- Anything else, such as `undo --by ci --since 1h` or several names, is a filter (changes.py).
+"""
 
 from collections.abc import Mapping, Sequence
 from itertools import chain
@@ -48,7 +55,10 @@ from countersign.kube.errors import CountersignError
 
 
 def select(context: Context, wanted: HistoryFilter, choose: ChooseDisk) -> Selection:
-    """A deletion may still be running, so the result names deletions without their contents."""
+    """Returns what the arguments select. `choose` decides between disks that had one PVC name.
+
+    A deletion may still be running, so its effects are not selected yet. gather.py waits for them.
+    """
     history = read_history_for_undo(context.reader, wanted, context.records)
     if context.options.all_deletions:
         return select_all_deletions(context, history, wanted)
@@ -68,18 +78,24 @@ def select(context: Context, wanted: HistoryFilter, choose: ChooseDisk) -> Selec
 def add_possible_causes(
     context: Context, wanted: HistoryFilter, error: UnknownNameError
 ) -> UnknownNameError:
-    """Adds why the history may lack a name that is spelt right."""
+    """Returns the error with the reasons why the history may lack a correctly spelt name."""
     named = {wanted.namespace or name.partition("/")[0] for name in wanted.names}
     if unrecorded := named & list_unrecorded_namespaces(context.reader.store.own_namespace):
         return UnknownNameError(
-            f"{error}\nMost of what people delete in namespace {min(unrecorded)} is never recorded. Restore it from your own manifests or backups."
+            f"{error}\n"
+            f"Most of what people delete in namespace {min(unrecorded)} is never recorded. "
+            "Restore it from your own manifests or backups."
         )
     lines = [str(error), explain_unknown_name(context, wanted), *mention_gaps(context, wanted)]
     return UnknownNameError("\n".join(filter(None, lines)))
 
 
 def _select_by_filter(context: Context, history: History, wanted: HistoryFilter) -> Selection:
-    """Among several names, one may be that of a deletion which only `Always` has recorded."""
+    """Selects the changes that the filter matches, and the deletions that its names mean.
+
+    `select_changes` does not see the deletions that only `recordDeletions: Always` has recorded. So
+    the names of such deletions are resolved here, and it gets only the other names.
+    """
     causes = []
     others = []
     recorded = [entry for entry in history.list_entries(history.scope) if entry.always]
@@ -108,6 +124,7 @@ def _select_by_filter(context: Context, history: History, wanted: HistoryFilter)
 def _find_deletions_of_objects(
     context: Context, history: History, wanted: HistoryFilter
 ) -> dict[str, Sequence[HistoryEntry]]:
+    """Maps each name that means a deleted object to its deletions, and omits the other names."""
     facts = _read_facts(context, history, wanted, {})
     deletions = {}
     for name in wanted.names:
@@ -122,6 +139,7 @@ def _find_deletions_of_objects(
 def _read_facts(
     context: Context, history: History, wanted: HistoryFilter, approved: Mapping[str, HistoryEntry]
 ) -> NameFacts:
+    """Reads what names.py needs to know. For `approved`, see `NameFacts.approved`."""
     cluster = context.cluster
     named = list_records_named(context.records, wanted.qualify(wanted.names[0]))
     cascades = Cascades(())
@@ -148,6 +166,7 @@ def _read_facts(
 def _select_by_name(
     context: Context, history: History, wanted: HistoryFilter, facts: NameFacts, choose: ChooseDisk
 ) -> Selection:
+    """Asks `decide_name` what the filter's only name means, and selects that."""
     name = wanted.qualify(wanted.names[0])
     retained = facts.disks.get(name, ())
     # With `--replace`, the user wants the deleted object in place of the newer one.
@@ -187,7 +206,10 @@ def _select_by_name(
 
 
 def _select_latest_change(context: Context, history: History, wanted: HistoryFilter) -> Selection:
-    """If the name is also a namespace's, the user may have meant its contents."""
+    """Selects the latest change that the filter's only name matches.
+
+    If a namespace has that name, the user may have meant its contents, and gets advice on those.
+    """
     name = wanted.qualify(wanted.names[0])
     contents = describe_contents_of_namespace(history, context.records, name)
     try:

@@ -1,9 +1,8 @@
-"""Selects deletions with all that they caused, which `recordDeletions: Always` has recorded.
+"""Selects the deletions that `recordDeletions: Always` has recorded, as `Selection.causes`.
 
-Most of these deletions were deliberate. So one is selected only by its name, by its time
-together with `--by` or `--all-deletions`, or because a selected deletion caused it.
-
-The functions raise CountersignError.
+That setting records everybody's deletions, and most of them were deliberate. So a deletion is
+selected only by its name, or by `--since` together with `--by` or `--all-deletions`. Its effects
+are then restored with it. The functions raise CountersignError.
 """
 
 from collections.abc import Sequence
@@ -41,7 +40,7 @@ _MAX_LISTED: Final = 5
 
 
 def select_all_deletions(context: Context, history: History, wanted: HistoryFilter) -> Selection:
-    """Selects what anybody has deleted in the namespace since the time."""
+    """Selects for `--all-deletions` what anybody has deleted in the filter's namespace and time."""
     history.check_readable()
     if not context.reader.store.namespace:
         raise CountersignError(NO_HISTORY)
@@ -65,7 +64,10 @@ def _leave_out_hooks(
     if not hooks:
         return selection
     names = format_truncated_list(sorted({hook.place.display_name for hook in hooks}), _MAX_LISTED)
-    warning = f"Warning: these finished hooks are not restored, because their tool deletes them after each run: {names}."
+    warning = (
+        "Warning: these finished hooks are not restored, "
+        f"because their tool deletes them after each run: {names}."
+    )
     causes = [cause for cause in selection.causes if cause not in hooks]
     return selection._replace(causes=causes, warnings=[*selection.warnings, warning])
 
@@ -84,7 +86,8 @@ def describe_choice(namesakes: Sequence[HistoryEntry], causes: Sequence[HistoryE
     ]
     older = [entry for entry in namesakes[:-1] if entry.place == namesakes[-1].place]
     notes += [
-        f"To restore it as it was deleted at {format_time(entry.at)} instead, run: {format_command('undo', entry.name)}"
+        f"To restore it as it was deleted at {format_time(entry.at)} instead, "
+        f"run: {format_command('undo', entry.name)}"
         for entry in older[-_MAX_OLDER:]
     ]
     return notes
@@ -156,4 +159,8 @@ def explain_unselected_deletions(wanted: HistoryFilter, selection: Selection) ->
     deletions = selection.cascades.deletions.values()
     if not any(entry.always and wanted.matches_entry(entry) for entry in deletions):
         return ""
-    return f"The history has deletions by {wanted.by} that are selected only if you add --since TIME. `{format_command('undo')}` lists them."
+    return (
+        f"The history has deletions by {wanted.by} "
+        "that are selected only if you add --since TIME. "
+        f"`{format_command('undo')}` lists them."
+    )

@@ -1,4 +1,8 @@
-"""Selects the recorded changes that a filter matches. The functions raise CountersignError."""
+"""Selects the recorded changes that a filter matches, as in `undo --by claude --since 1h`.
+
+The user does not mean every match. For example, `undo -n shop` leaves alone what people and earlier
+runs of `undo` have changed there. The functions raise CountersignError.
+"""
 
 from collections import defaultdict
 from collections.abc import Iterable, Sequence
@@ -67,7 +71,10 @@ def select_changes(context: Context, history: History, wanted: HistoryFilter) ->
         changes = _keep_latest_of_each_name(context, wanted, changes)
     warnings = []
     if reached := {entry.place.display_name for entry in entries if entry.operation == CONNECT}:
-        warning = f"What was done through exec or another connection cannot be undone: {format_truncated_list(sorted(reached), _MAX_LISTED)}."
+        warning = (
+            "What was done through exec or another connection cannot be undone: "
+            f"{format_truncated_list(sorted(reached), _MAX_LISTED)}."
+        )
         if wanted.names and not changes:
             raise CountersignError(warning)
         warnings.append(warning)
@@ -78,10 +85,10 @@ def select_changes(context: Context, history: History, wanted: HistoryFilter) ->
 
 def _is_meant(wanted: HistoryFilter, entry: HistoryEntry) -> bool:
     """Whether the user means an entry that the filter matches."""
-    # What undo has written is nobody's new work, so only its own name selects it.
+    # A write by `undo` is nobody's new work, so only the name of its entry or its run selects it.
     if entry.undo_run:
         return any(name == entry.undo_run or is_name_of_entry(name, entry) for name in wanted.names)
-    # A change by an agent needs no more. One by a person needs a NAME or `--by`, and one by a
+    # Any filter selects an agent's change. A person's needs a NAME or `--by`, and one by a
     # built-in controller needs a NAME.
     return bool(wanted.names or (entry.author and (wanted.by or entry.agents)))
 
@@ -108,6 +115,7 @@ def _drop_links_by_undo(
 
 
 def _check_one_namespace(names: Sequence[str], entries: Sequence[HistoryEntry]) -> None:
+    """Raises CountersignError if a name such as `secret/db` matches in several namespaces."""
     for name in names:
         places = [entry.place for entry in entries if is_name_of_object(name, entry.place)]
         if len({place.namespace for place in places}) > 1:
@@ -119,7 +127,10 @@ def _check_one_namespace(names: Sequence[str], entries: Sequence[HistoryEntry]) 
 def _keep_latest_of_each_name(
     context: Context, wanted: HistoryFilter, changes: Sequence[RecordedChange]
 ) -> list[RecordedChange]:
-    """An object's name selects only its latest stored change. An undo run's name selects all."""
+    """Deselects all but the latest stored change of each named object.
+
+    The changes of a named undo run all stay selected.
+    """
     places = (change.entry.place for change in changes)
     live = try_reading_live_objects(context.cluster, places)
     meant = set()

@@ -1,6 +1,7 @@
-"""Finds the deletion records that are meant, and what their deletions have removed.
+"""Finds the deletion records that the user means, and the entries and copies that belong to them.
 
-The functions raise CountersignError.
+A record may exist before its deletion is made, and an approval may never be used. A deletion that
+really took place is called *executed*. The functions raise CountersignError.
 """
 
 from collections.abc import Iterable, Mapping, Sequence
@@ -31,7 +32,7 @@ from countersign.kube.times import format_time
 
 
 def list_records_named(records: Sequence[DeletionRecord], name: str) -> list[DeletionRecord]:
-    """Returns the approved deletions and those of own work that have this name, or this target."""
+    """Returns the records with this name or target, except those of `retainVolumes: Always`."""
     return [
         record
         for record in records
@@ -40,17 +41,22 @@ def list_records_named(records: Sequence[DeletionRecord], name: str) -> list[Del
 
 
 def describe_older_deletions(name: str, older: Sequence[DeletionRecord]) -> list[str]:
-    """Returns a note if there are any."""
+    """Returns one note on how to select the `older` deletions, or no note if there are none."""
     if not older:
         return []
     names = ", ".join(f"{record.name} ({format_time(record.approved)})" for record in older)
     return [
-        f"{len(older) + 1} deletions of {name} are retained, and the newest is selected. To select an older one, use its name instead: {names}\n"
+        f"{len(older) + 1} deletions of {name} are retained, and the newest is selected. "
+        f"To select an older one, use its name instead: {names}\n"
     ]
 
 
 def explain_discarded(description: str) -> str:
-    return f"Cannot restore {description}: somebody has discarded its retained data, which is being deleted now. Restore it from your own backups."
+    return (
+        f"Cannot restore {description}: "
+        "somebody has discarded its retained data, which is being deleted now. "
+        "Restore it from your own backups."
+    )
 
 
 def find_approved_deletions(
@@ -66,7 +72,7 @@ def find_approved_deletions(
 
 
 def build_scope_of_records(records: Iterable[DeletionRecord]) -> HistoryScope:
-    """Returns the part of the history in which their deletions have entries."""
+    """Returns the part of the history in which the records' deletions have entries."""
     namespaces = []
     starts = []
     for record in records:
@@ -77,6 +83,7 @@ def build_scope_of_records(records: Iterable[DeletionRecord]) -> HistoryScope:
 
 
 def list_entries_of_record(history: History, record: DeletionRecord) -> list[HistoryEntry]:
+    """Returns the entries of an approved deletion. Other records have no scope, and no entries."""
     if not record.scope:
         return []
     history.check_readable()
@@ -87,7 +94,7 @@ def list_entries_of_record(history: History, record: DeletionRecord) -> list[His
 def load_changes_of_record(
     reader: HistoryReader, history: History, record: DeletionRecord
 ) -> list[RecordedChange]:
-    """Returns the history's copies, and the record's own where the history has none."""
+    """Returns the copies of a record's deleted objects: from the history, else from the record."""
     changes = []
     if scope := record.scope:
         evidence = history.list_ordinary_entries(build_scope_of_records([record]))
@@ -121,7 +128,7 @@ def select_executed(
     history: History,
     records: Sequence[DeletionRecord],
 ) -> list[DeletionRecord]:
-    """Like `try_selecting_executed`, but it raises the error of a failed read."""
+    """Returns the records of executed deletions. Raises the error of a failed read."""
     executed, failed = try_selecting_executed(cluster, reader, history, records)
     for record in executed:
         if record.name in failed:
@@ -135,11 +142,11 @@ def try_selecting_executed(
     history: History,
     records: Sequence[DeletionRecord],
 ) -> tuple[list[DeletionRecord], dict[str, FailedRead]]:
-    """Leaves out the records of deletions that were allowed, but are known never to have been made.
+    """Returns the records of executed deletions, and the reads that failed.
 
-    An approved deletion of a namespace also allows deleting its objects one by one, so it counts as
-    executed once one of them is gone. The history must cover the namespaces that are targets.
-    Also returns the failed reads by the names of their records.
+    A record is left out only if its deletion is known never to have been made. An approved deletion
+    of a namespace also allows deleting its objects one by one, so it counts as executed once one of
+    them is gone. The history must cover the namespaces that are targets.
     """
     allowed = [record for record in records if record.kind is not RecordKind.RELEASED]
     targets, failed = try_reading_targets(cluster, allowed)
@@ -169,6 +176,10 @@ def try_selecting_executed(
 
 
 def _has_removed_any_object(cluster: KubectlClient, changes: Sequence[RecordedChange]) -> bool:
+    """Whether an object with a selected deletion is gone, terminating, replaced or unreadable.
+
+    Namespaces, PVCs, kinds that start a backup or a job, and undone deletions do not count.
+    """
     entries = []
     for change in changes:
         place = change.entry.place

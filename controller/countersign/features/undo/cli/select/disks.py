@@ -1,6 +1,7 @@
 """Selects the released volumes that the user names in `undo` or `discard`.
 
-These are the volumes that `retainVolumes: Always` retains. Each has a record of its own.
+`retainVolumes: Always` retains a volume whose PVC is deleted, and gives it a record of its own
+(`RecordKind.RELEASED`). Other volumes are listed in the record of a deletion that may include more.
 
 Several disks can have had one PVC name, when a GitOps tool has recreated the PVC and deleted it
 again. The newest may then be the tool's empty one, so the user chooses.
@@ -69,19 +70,19 @@ def list_disk_choices(
     """
     named = find_released_records(records, name)
     targets = [record for record in records if record.display_name == name]
-    if any(name in record.namespaces for record in named):  # It names a namespace.
+    if any(name in record.namespaces for record in named):  # The name is a namespace's.
         if any(record.is_namespace and record.name in executed for record in targets):
             return []
         return _group_by_claim(_drop_outdated(named), disks)
-    if any(record in targets for record in named):  # It names a PVC.
+    if any(record in targets for record in named):  # The name is a PVC's.
         return _group_by_claim(named, disks)
-    if targets:  # A volume has the name of a deleted object, which comes first.
+    if targets:  # A deleted object takes precedence over a volume with the same name.
         return []
     return [[disk] for disk in disks if name == disk.name or disk.record in named]
 
 
 def _group_by_claim(named: Sequence[DeletionRecord], disks: Sequence[Disk]) -> list[list[Disk]]:
-    """It leaves out a PVC whose only disk belongs to a larger deletion."""
+    """Returns the disks of each named PVC, unless its only disk belongs to a larger deletion."""
     by_claim: dict[str, list[Disk]] = {}
     for disk in disks:
         by_claim.setdefault(disk.claim, []).append(disk)
@@ -106,14 +107,15 @@ def describe_other_disks(
     named = {record.name for record in find_released_records(records, name)}
     restored = {disk.name for disk in chosen}
     return [
-        f"Also retained: {disk.description}. To restore that disk, run: {format_command('undo', disk.name)}"
+        f"Also retained: {disk.description}. "
+        f"To restore that disk, run: {format_command('undo', disk.name)}"
         for disk in disks
         if disk.record.name in named and disk.name not in restored and not disk.is_bound
     ]
 
 
 def _drop_outdated(records: Sequence[DeletionRecord]) -> list[DeletionRecord]:
-    """Leaves out the PVCs that went over `_LONGEST_DELETION` before their owner's last PVC.
+    """Leaves out the PVCs deleted more than `_LONGEST_DELETION` before their owner's last PVC.
 
     The owner had dropped those earlier, as in a scale-down. `records` has the newest first.
     """
@@ -142,7 +144,7 @@ def find_released_records(records: Sequence[DeletionRecord], name: str) -> list[
 
 
 def list_disks(records: Sequence[DeletionRecord], volumes: Mapping[str, JsonObject]) -> list[Disk]:
-    """The disks that are released, or that an undo has restored. `records` are newest first."""
+    """Returns the disks that are released, or restored by an undo. `records` are newest first."""
     disks: dict[str, Disk] = {}
     for record in records:
         if record.is_discarded or record.is_unused:
@@ -161,4 +163,8 @@ def check_has_own_record(disk: Disk, command: str) -> None:
 
 
 def explain_part_of_deletion(disk: Disk, command: str) -> str:
-    return f"Nothing was changed: the volume {disk.name} is part of the deletion of {disk.record.target_description}. To {command} all of that, run: {format_command(command, disk.record.name)}"
+    return (
+        "Nothing was changed: "
+        f"the volume {disk.name} is part of the deletion of {disk.record.target_description}. "
+        f"To {command} all of that, run: {format_command(command, disk.record.name)}"
+    )

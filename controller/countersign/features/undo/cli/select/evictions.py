@@ -1,8 +1,9 @@
 """Finds out whether the history has evicted a part of what the user has selected.
 
-Of evicted entries, only the time of the newest remains, by pool and user, in the ConfigMap `REACH`.
-So this module describes a selection as periods, and checks whether such a time falls into one. That
-works even if all entries of the selection are evicted.
+A full history evicts entries from its *pools*, which each have a size limit (history/eviction.py).
+Only the time of the newest evicted entry remains, by pool and user, in the ConfigMap `REACH`. So
+this module describes a selection as periods, such as "Alice's deletions in `shop` since 10:00", and
+checks whether such a time falls into one. That works even if all selected entries are evicted.
 """
 
 from collections.abc import Iterable, Iterator, Sequence
@@ -32,7 +33,7 @@ LONGEST_RELEASE: Final = timedelta(hours=1)
 
 
 class _Period(NamedTuple):
-    """The entries of one pool, namespace and user since a time. An empty `user` means everybody."""
+    """The entries of one pool, namespace and user since a time. The `user` "" means everybody."""
 
     pool: str
     namespace: str
@@ -71,7 +72,11 @@ def explain_unknown_name(context: Context, wanted: HistoryFilter) -> str:
     users = _match_periods(context, periods)
     if not users:
         return ""
-    return f"The history was full, and has evicted copies of what {', '.join(users)} deleted or changed. If this was one of them, restore it from your own manifests or backups."
+    return (
+        "The history was full, "
+        f"and has evicted copies of what {', '.join(users)} deleted or changed. "
+        "If this was one of them, restore it from your own manifests or backups."
+    )
 
 
 def _list_filtered_periods(

@@ -1,4 +1,8 @@
-"""Reads what `decide_name` (names.py) needs to know. The functions raise KubectlError."""
+"""Reads what the history, the deletion records and the cluster say about the NAMEs of `undo`.
+
+`shop/db` may mean a deleted object, a retained disk or a change. All reads are here, so that
+`decide_name` (names.py) can decide that without a request. The functions raise KubectlError.
+"""
 
 from collections import defaultdict
 from collections.abc import Mapping, Sequence
@@ -31,6 +35,7 @@ class NameFacts(NamedTuple):
     """For each name, the history entries that it matches, the oldest first."""
     cascades: Cascades
     undone: Mapping[str, Sequence[str]]
+    """The entries that earlier runs have undone, by name (`History.undone`)."""
     live: LiveObjects
     """The objects that now have the names of the deleted ones in `entries`."""
     records: Sequence[DeletionRecord]
@@ -38,13 +43,13 @@ class NameFacts(NamedTuple):
     related: Mapping[str, Sequence[DeletionRecord]]
     """The records by their own names, and by those of their targets, namespaces and volumes."""
     executed: frozenset[str]
-    """The names of the records in question whose deletions were really made."""
+    """The names of the records whose deletions were really made, of those the caller checked."""
     disks: Mapping[str, Sequence[Disk]]
     """The retained disks by the names of their volumes, PVCs, namespaces and records."""
     approved: Mapping[str, HistoryEntry]
     """For the name of a change request that has no record, the deletion that it has allowed."""
     failed: Mapping[str, FailedRead] = MappingProxyType({})
-    """By their names, the records that count as `executed` only because a read has failed."""
+    """The failed reads by record name. These records count as `executed` without proof."""
 
 
 def read_name_facts(
@@ -59,7 +64,7 @@ def read_name_facts(
     failed: Mapping[str, FailedRead] = MappingProxyType({}),
     volumes: Mapping[str, JsonObject] | None = None,
 ) -> NameFacts:
-    """Completes the facts about `wanted.names`. The caller knows the others already.
+    """Returns the facts about the filter's names. The keywords pass what the caller has read.
 
     An object that cannot be read counts as deleted. So act on a name only after `check_reads`.
     """
@@ -107,7 +112,7 @@ def list_executed_deletions(facts: NameFacts, name: str) -> list[HistoryEntry]:
 
 
 def check_reads(facts: NameFacts, name: str) -> None:
-    """Raises KubectlError if a server's error hides an object of the name's latest deletion.
+    """Raises KubectlError if an object of the name's latest deletion is unreadable (server error).
 
     That request may have deleted nothing, and the name would then mean something else. No name
     means an earlier deletion, or one that an update has followed, so those need not be readable.
@@ -144,9 +149,10 @@ def _index_disks(disks: Sequence[Disk]) -> dict[str, list[Disk]]:
 def _match_names(
     history: History, records: Sequence[DeletionRecord], wanted: HistoryFilter
 ) -> dict[str, list[HistoryEntry]]:
-    """The name of a namespace, or of an object in it, comes before any other reading.
+    """Returns the entries that each of the filter's names matches, the oldest first.
 
-    So the entries of other namespaces never change what such a name means.
+    A name is first taken as a namespace or as NAMESPACE/NAME, and only then as anything else, such
+    as KIND/NAME. So the entries of other namespaces never change what such a name means.
     """
     oldest_first = sorted(history.list_entries(history.scope), key=lambda entry: entry.at)
     by_object: defaultdict[str, list[HistoryEntry]] = defaultdict(list)

@@ -1,7 +1,8 @@
-"""Decides what the single NAME in `undo NAME` means: one pure function of all known facts.
+"""Decides what the single NAME in `undo NAME` means: a deletion, retained disks or a change.
 
-The list of `undo` asks the same function, so a name that it prints selects what it has listed.
-A name with `--by` or `--since` is only a filter (read/history_filter.py).
+`decide_name` has the rules, and reads nothing. The list of deletions (../listing) calls it too, so
+a name in that list selects its row. A name with `--by` or `--since` is only a filter
+(read/history_filter.py).
 
 To add a kind of name, add a rule. name_facts.py reads what it must know, from the part of the
 history that scope.py chooses. For a new `Meaning`, mypy names the `match` that needs a case.
@@ -34,7 +35,7 @@ from countersign.features.undo.history.kinds import CLAIMS, DATA_HOLDING_KINDS
 
 
 class DeletionInHistory(NamedTuple):
-    """The history has copies of the deleted object, and of all that went with it."""
+    """A deletion whose whole cascade is restored from the history's copies."""
 
     causes: Sequence[HistoryEntry]
     """The latest deletion of the name comes first, and then those made together with it."""
@@ -47,15 +48,18 @@ class DeletionInHistory(NamedTuple):
 
 
 class RetainedDisks(NamedTuple):
+    """The disks of deleted PVCs, which `retainVolumes: Always` retains."""
+
     choices: Sequence[Sequence[Disk]]
     """For each PVC, the disks that have had its name. The user chooses if there are several."""
 
 
 class DeletionWithRecord(NamedTuple):
-    """Reviewers approved the deletion, or it was an agent's own work."""
+    """A deletion that has a record: reviewers approved it, or it was an agent's own work."""
 
     record: DeletionRecord
     older: Sequence[DeletionRecord]
+    """The records of earlier deletions of the same name."""
 
 
 class LatestChange(NamedTuple):
@@ -65,6 +69,8 @@ class LatestChange(NamedTuple):
 
 
 class UnusableName(NamedTuple):
+    """A name that is ambiguous, or means something that `undo` cannot restore."""
+
     explanation: str
 
 
@@ -78,7 +84,7 @@ def decide_name(
 
     1. The name of a change that is a deletion means that deletion, with all that it caused.
     2. An object's name means its latest deletion, with those of other kinds that had the same name.
-       This rule does not apply if one deletion record covers them, or the object has changed since.
+       This rule does not apply if one record covers them, or the object has changed since.
     3. The name of a PVC, a namespace or a volume means its disks that are always retained.
     4. The name of a deletion record, or of its target, means the latest executed such deletion.
     5. The name of a namespace whose approval was not used means nothing.
@@ -117,7 +123,8 @@ def decide_name(
     for unused in named:
         if unused.is_namespace:
             return UnusableName(
-                f"Nothing was deleted with the approval for {unused.target_description}, or it is restored. {advise_on_namespace(unused.display_name)}"
+                f"Nothing was deleted with the approval for {unused.target_description}, "
+                f"or it is restored. {advise_on_namespace(unused.display_name)}"
             )
     # 6.
     if name in facts.approved:
@@ -127,9 +134,10 @@ def decide_name(
 
 
 def decide_one_of_several_names(facts: NameFacts, name: str, *, created: bool = False) -> Meaning:
-    """Rule 2 applies to a deletion that only `Always` has recorded, and rule 7 to all else.
+    """Returns what one name in `undo NAME NAME ...` means, by rule 2 or 7 of `decide_name`.
 
-    Rule 7 also applies if an agent has changed an object of another kind with this name.
+    Rule 2 applies to a deletion that only `recordDeletions: Always` has recorded, unless an agent
+    has changed an object of another kind with this name. Rule 7 applies to all else.
     """
     deletion = _find_latest_deletion(facts, name)
     if not (deletion and deletion.causes[0].always):
@@ -144,7 +152,7 @@ def decide_one_of_several_names(facts: NameFacts, name: str, *, created: bool = 
 
 
 def _find_latest_deletion(facts: NameFacts, name: str) -> DeletionInHistory | None:
-    """Returns None if the history has no executed deletion of the name."""
+    """Returns the name's latest executed deletion, with those made together with it, or None."""
     deletions = list_executed_deletions(facts, name)
     if not deletions:
         return None
@@ -162,7 +170,7 @@ def _find_latest_deletion(facts: NameFacts, name: str) -> DeletionInHistory | No
 
 @lru_cache(maxsize=1)  # The list asks once for each deleted namespace.
 def _group_roots(cascades: Cascades) -> dict[str, list[HistoryEntry]]:
-    """By the UID of their namespace."""
+    """Returns the roots by the UID of their namespace."""
     groups: dict[str, list[HistoryEntry]] = {}
     for root in cascades.roots:
         groups.setdefault(root.namespace_uid, []).append(root)
@@ -234,6 +242,7 @@ def _is_recreation(facts: NameFacts, entry: HistoryEntry, deletion: DeletionInHi
 
 
 def _require_one_namespace(name: str, deletion: DeletionInHistory) -> Meaning:
+    """Returns the deletion, or UnusableName if the name was deleted in several namespaces."""
     if len({entry.place.namespace for entry in deletion.namesakes}) > 1:
         return UnusableName(
             f"{name!a} was deleted in several namespaces. Choose one with -n NAMESPACE."
@@ -242,7 +251,7 @@ def _require_one_namespace(name: str, deletion: DeletionInHistory) -> Meaning:
 
 
 def _require_own_records(choices: Sequence[Sequence[Disk]]) -> Meaning:
-    """A volume that is part of a larger deletion cannot be restored alone."""
+    """Returns the disks, or UnusableName if a PVC's only disk is part of a larger deletion."""
     for disks in choices:
         if len(disks) == 1 and disks[0].record.kind is not RecordKind.RELEASED:
             return UnusableName(explain_part_of_deletion(disks[0], "undo"))

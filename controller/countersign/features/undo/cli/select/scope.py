@@ -1,4 +1,8 @@
-"""Reads no more of the history than the arguments can concern. The functions raise KubectlError."""
+"""Reads only the part of the history that the arguments can concern.
+
+For example, `undo shop/db` needs only the entries of the namespace `shop`, but `undo secret/db`
+needs those of all namespaces. The functions raise KubectlError.
+"""
 
 import re
 from collections.abc import Sequence
@@ -18,7 +22,10 @@ from countersign.features.undo.history.entry import DELETE
 
 
 def read_history_for_changes(reader: HistoryReader, wanted: HistoryFilter) -> History:
-    """`changes` shows what only `recordDeletions: Always` has recorded if it is given a name."""
+    """Returns the history that the command `changes` needs for this filter.
+
+    Without a name, it leaves out the deletions that only `recordDeletions: Always` has recorded.
+    """
     if wanted.names:
         return read_history_of_names(reader, wanted)
     return reader.read(_build_scope_of_filter(wanted)._replace(is_ordinary=True))
@@ -50,7 +57,7 @@ def read_history_for_undo(
 def read_history_of_names(
     reader: HistoryReader, wanted: HistoryFilter, records: Sequence[DeletionRecord] = ()
 ) -> History:
-    """Returns a history with every entry that the names match, and the named records' namespaces."""
+    """Returns a history that covers all that the names match, and named records' namespaces."""
     if wanted.namespace and any("/" in name or " " in name for name in wanted.names):
         return reader.read(build_scope([wanted.namespace, CLUSTER_SCOPE]))
     if wanted.namespace:
@@ -72,8 +79,11 @@ def _build_scope_of_filter(wanted: HistoryFilter) -> HistoryScope:
 def _guess_namespaces(
     reader: HistoryReader, records: Sequence[DeletionRecord], name: str
 ) -> set[str]:
-    """A name with a slash is taken as NAMESPACE/NAME here. A kind may stand before it."""
-    name = re.sub("^[^ /]+ ", "", name)
+    """Returns the namespaces in which the name may have entries.
+
+    A name with a slash is taken as NAMESPACE/NAME. `_may_be_kind_and_name` checks that afterwards.
+    """
+    name = re.sub("^[^ /]+ ", "", name)  # Drops the kind from `Secret shop/db`.
     first, slash, _ = name.partition("/")
     if slash:
         return {first}
@@ -83,11 +93,15 @@ def _guess_namespaces(
     namespaces = reader.find_namespaces_of(name)
     if namespaces and not any(record.display_name == name for record in records):
         return namespaces
+    # The name may be that of a namespace, or of a cluster-scoped object.
     return {*namespaces, name, CLUSTER_SCOPE}
 
 
 def _may_be_kind_and_name(history: History, records: Sequence[DeletionRecord], name: str) -> bool:
-    """`secrets/db` is KIND/NAME, unless something named `db` is known in a namespace `secrets`."""
+    """Whether the name may be KIND/NAME, which can match in any namespace.
+
+    `secrets/db` may be, unless something named `db` is known in a namespace `secrets`.
+    """
     first, slash, _ = name.partition("/")
     if not slash or " " in first or any(record.display_name == name for record in records):
         return False

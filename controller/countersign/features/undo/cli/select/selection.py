@@ -1,4 +1,7 @@
-"""What the user has asked for. plan/joins.py adds what comes with it."""
+"""Defines the `Selection`: what the user has asked `undo` to restore or revert.
+
+arguments.py builds it. plan/joins.py then adds what comes with it, such as a namespace's contents.
+"""
 
 from collections.abc import Mapping, Sequence
 from enum import Enum, auto
@@ -14,32 +17,35 @@ from countersign.features.undo.history.evidence import RecordedChange
 
 class SelectionKind(Enum):
     CHANGES = auto()
+    """The arguments select changes or deletions from the history."""
     DELETION = auto()
     """The user has named the one deletion in `Selection.records`."""
     DISKS = auto()
-    """The user has named volumes that `retainVolumes: Always` retains, and none of their users."""
+    """The user has named volumes of `retainVolumes: Always`, and no workload that uses them."""
 
 
 class Selection(NamedTuple):
+    """What the arguments mean, with the part of the history that was read to find that out."""
+
     kind: SelectionKind
     history: History
     changes: Sequence[RecordedChange] = ()
     """The changes that the arguments match, and others of the same objects as evidence."""
     records: Sequence[DeletionRecord] = ()
-    """These deletions are restored as a whole."""
+    """The records of the deletions that are restored as a whole."""
     causes: Sequence[HistoryEntry] = ()
-    """Each of these deletions is restored with all that `cascades` says it has caused."""
+    """The deletions that are restored together with their effects, which `cascades` knows."""
     cascades: Cascades = Cascades(())
     is_gone_again: bool = False
-    """Whether the named object is absent. Its effects then return even if they are marked as undone."""
+    """Whether the named object is absent. If so, its cascade is restored even if undone before."""
     notes: Sequence[str] = ()
-    """They say how the arguments were understood, before anything is awaited."""
+    """Messages on how the arguments were understood. `undo` prints them before it waits."""
     warnings: Sequence[str] = ()
-    """They say what the selection leaves out."""
+    """Messages on what the selection leaves out."""
     advice: str = ""
-    """It says how to undo what the user may also have meant."""
+    """A message on how to undo what the user may also have meant, or ""."""
 
-    # gather.py sets the following fields, once it has waited.
+    # gather.py sets the following fields, once it has waited for the deletions to finish.
     names: frozenset[str] = frozenset()
     """The NAME arguments."""
     unfinished: Mapping[ObjectLocation, str] = MappingProxyType({})
@@ -48,4 +54,4 @@ class Selection(NamedTuple):
     """The deletions of namespaces among the causes and their effects."""
 
     has_evidence: bool = False
-    """Whether it is known when deletions may have been missed (verify/coverage.py)."""
+    """Whether the history's gaps are known for all of the selected time (verify/coverage.py)."""

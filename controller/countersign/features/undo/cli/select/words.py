@@ -1,6 +1,8 @@
-"""Tells two names from a printed name that was typed without quotes, such as `Secret shop/db`.
+"""Decides whether two words on the command line are one name or two.
 
-The spelling cannot decide it: a Role may be called `Admin`, and a Secret `docs.example.com`.
+`undo` prints names such as `Secret shop/db`, which users may type without quotes. Spelling cannot
+show whether the first word is a kind: a Role may be called `Admin`, and a Secret
+`docs.example.com`. So this module looks the words up in the history.
 """
 
 from functools import cached_property
@@ -12,7 +14,7 @@ from countersign.features.undo.cli.select.scope import read_history_of_names
 
 
 class RecordedNames:
-    """It reads nothing until it is asked. `namespace` is the one in which names are looked up."""
+    """Looks up names in the history, within `namespace` if given. It reads only when asked."""
 
     def __init__(self, cluster: KubectlClient, namespace: str = "") -> None:
         self._cluster = cluster
@@ -20,7 +22,7 @@ class RecordedNames:
         self._known: dict[str, bool] = {}
 
     def are_two_names(self, first: str, second: str) -> bool:
-        """Whether the history has the first word, but not both as one name. Raises KubectlError."""
+        """Whether `first` is a recorded name, and `first second` is not. Raises KubectlError."""
         return self._is_recorded(first) and not self._is_recorded(f"{first} {second}")
 
     @cached_property
