@@ -15,9 +15,7 @@ from datetime import timedelta
 from itertools import chain
 from typing import Final
 
-from countersign.features.undo.cli.read.cascades import (
-    is_by_controller,
-)
+from countersign.features.undo.cli.read.cascades import is_by_controller
 from countersign.features.undo.history.cascades import LONGEST_PRUNE
 from countersign.features.undo.history.entry import HistoryEntry
 from countersign.features.undo.history.kinds import DEFINITIONS
@@ -54,7 +52,7 @@ def group_across_namespaces(accidents: Sequence[Roots]) -> list[list[Roots]]:
     for roots in sorted(accidents, key=lambda roots: roots[0].at, reverse=True):
         first = roots[-1]
         series = {ends[root] for root in roots if root.username == first.username}
-        if first.author and len(series) == 1:
+        if not first.is_by_kubernetes and len(series) == 1:
             groups[ends[first]].append(roots)
         else:
             alone.append([roots])
@@ -89,24 +87,22 @@ def _is_major(root: HistoryEntry) -> bool:
     """Whether the root deleted a namespace, or a CRD that may have had objects."""
     if root.place.qualified_resource == DEFINITIONS:
         return root.object_count != 0
-    return root.place.qualified_resource == "namespaces"
+    return root.place.is_namespace
 
 
 def _group_into_prunes(roots: Iterable[HistoryEntry]) -> list[list[HistoryEntry]]:
     """Returns each user's prunes by namespace or cluster scope, each with its latest root first."""
     prunes = []
-    earliest: dict[tuple[str, str, str], list[HistoryEntry]] = {}
+    current: dict[tuple[str, str, str], list[HistoryEntry]] = {}
     for root in sorted(roots, key=lambda entry: entry.at, reverse=True):
-        is_namespace = root.place.qualified_resource == "namespaces"
-        # A namespace never joins a later deletion. Nor does a cluster-scoped object that
-        # Kubernetes has deleted.
-        is_last = is_namespace or not (root.author or root.place.namespace)
-        within = root.uid if is_last else root.namespace_uid
-        key = (root.username, root.place.effective_namespace, within)
-        if is_last or key not in earliest or earliest[key][0].at - root.at > LONGEST_PRUNE:
-            earliest[key] = []
-            prunes.append(earliest[key])
-        earliest[key].append(root)
+        # The loop goes back in time. A root that ends its prune never joins a later deletion.
+        ends_prune = root.place.is_namespace or (root.is_by_kubernetes and not root.place.namespace)
+        scope_uid = root.uid if ends_prune else root.namespace_uid
+        key = (root.username, root.place.effective_namespace, scope_uid)
+        if ends_prune or key not in current or current[key][0].at - root.at > LONGEST_PRUNE:
+            current[key] = []
+            prunes.append(current[key])
+        current[key].append(root)
     return prunes
 
 
@@ -128,11 +124,11 @@ def _merge_last_reactions(prunes: Sequence[list[HistoryEntry]]) -> list[list[His
     return [*earlier, merged]
 
 
-def _is_reaction(prune: Sequence[HistoryEntry], cause: Sequence[HistoryEntry]) -> bool:
+def _is_reaction(prune: Sequence[HistoryEntry], earlier: Sequence[HistoryEntry]) -> bool:
     """Whether the prune soon followed another user's, and is a controller's or shares a name."""
-    if min(entry.at for entry in prune) - cause[0].at > LONGEST_PRUNE:
+    if min(entry.at for entry in prune) - earlier[0].at > LONGEST_PRUNE:
         return False
-    if prune[0].username == cause[0].username:
+    if prune[0].username == earlier[0].username:
         return False
-    names = {entry.place.name for entry in cause}
+    names = {entry.place.name for entry in earlier}
     return is_by_controller(prune[0]) or any(entry.place.name in names for entry in prune)

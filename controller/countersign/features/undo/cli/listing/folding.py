@@ -31,19 +31,21 @@ class Accident(NamedTuple):
     """The command's arguments if the row spans several namespaces (wide_accidents.py), or empty."""
 
 
-def fold_accidents(context: Context, found: FoundAccidents) -> list[Accident]:
+def fold_accidents(context: Context, search: FoundAccidents) -> list[Accident]:
     """Returns the accidents, with outside objects moved into the accident that restores them."""
-    outside = [roots for roots in found.accidents if _is_outside(roots[0])]
-    inside = [roots for roots in found.accidents if not _is_outside(roots[0])]
-    left = {root for roots in outside for root in roots}
-    planned = _find_planned_deletions(context, found, _select_near(inside, left))
+    outside = [roots for roots in search.accidents if _is_outside(roots[0])]
+    inside = [roots for roots in search.accidents if not _is_outside(roots[0])]
+    not_joined = {root for roots in outside for root in roots}
+    planned = _find_planned_deletions(context, search, _select_near(inside, not_joined))
     accidents = []
     for roots in inside:
-        own = planned.get(roots[0], ())
-        joined = {entry for entry in own if entry in left and _went_together(entry, roots)}
-        left -= joined
+        in_plan = planned.get(roots[0], ())
+        joined = {
+            entry for entry in in_plan if entry in not_joined and _was_deleted_with(entry, roots)
+        }
+        not_joined -= joined
         accidents.append(Accident(roots, list(joined)))
-    rest = ([root for root in roots if root in left] for roots in outside)
+    rest = ([root for root in roots if root in not_joined] for roots in outside)
     return [*accidents, *map(Accident, filter(None, rest))]
 
 
@@ -52,21 +54,23 @@ def _is_outside(root: HistoryEntry) -> bool:
     return root.is_cluster_copy or not root.place.effective_namespace
 
 
-def _went_together(entry: HistoryEntry, roots: Sequence[HistoryEntry]) -> bool:
+def _was_deleted_with(entry: HistoryEntry, roots: Sequence[HistoryEntry]) -> bool:
     """Whether one user deleted the entry's object and one of the roots at about the same time.
 
     Nobody knows who has deleted a webhook configuration, so any requester may have.
     """
-    own = [
-        root for root in roots if root.author and entry.username in (root.username, UNKNOWN_USER)
+    by_same_user = [
+        root
+        for root in roots
+        if not root.is_by_kubernetes and entry.username in (root.username, UNKNOWN_USER)
     ]
-    return is_near_any(entry.at, sorted(root.at for root in own))
+    return is_near_any(entry.at, sorted(root.at for root in by_same_user))
 
 
 def _select_near(
     accidents: Iterable[Sequence[HistoryEntry]], entries: Iterable[HistoryEntry]
 ) -> list[Sequence[HistoryEntry]]:
-    """Returns the accidents worth planning: those that `_went_together` with one of the entries."""
+    """Returns the accidents worth planning: those for which any entry passes `_was_deleted_with`."""
     times = defaultdict(list)
     for entry in sorted(entries, key=lambda entry: entry.at):
         times[entry.username].append(entry.at)
@@ -74,11 +78,15 @@ def _select_near(
     def is_near(root: HistoryEntry) -> bool:
         return any(is_near_any(root.at, times[user]) for user in (root.username, UNKNOWN_USER))
 
-    return [roots for roots in accidents if any(root.author and is_near(root) for root in roots)]
+    return [
+        roots
+        for roots in accidents
+        if any(not root.is_by_kubernetes and is_near(root) for root in roots)
+    ]
 
 
 def _find_planned_deletions(
-    context: Context, found: FoundAccidents, accidents: Sequence[Sequence[HistoryEntry]]
+    context: Context, search: FoundAccidents, accidents: Sequence[Sequence[HistoryEntry]]
 ) -> dict[HistoryEntry, set[HistoryEntry]]:
     """Returns the deletions that each accident's plan would restore, by the accident's first root.
 
@@ -91,14 +99,16 @@ def _find_planned_deletions(
 
     # The planner would read the whole history to find a CRD's objects. The part that was read has
     # them already, so it is declared complete.
-    history = found.history._replace(scope=EVERYTHING)
-    index = OutsideIndex(context.reader, history, found.cascades)
+    history = search.history._replace(scope=EVERYTHING)
+    index = OutsideIndex(context.reader, history, search.cascades)
     with suppress(CountersignError):
-        outside = [roots for roots in found.accidents if _is_outside(roots[0])]
-        index.read_ahead(found.cascades.expand(chain(*accidents, *outside)))
+        outside = [roots for roots in search.accidents if _is_outside(roots[0])]
+        index.read_ahead(search.cascades.expand(chain(*accidents, *outside)))
     planned = {}
     for roots in accidents:
-        selection = Selection(SelectionKind.CHANGES, history, causes=roots, cascades=found.cascades)
+        selection = Selection(
+            SelectionKind.CHANGES, history, causes=roots, cascades=search.cascades
+        )
         with suppress(CountersignError):
             steps = join_objects(context, selection, index).steps
             planned[roots[0]] = {change.entry for step in steps for change in step.deletions}

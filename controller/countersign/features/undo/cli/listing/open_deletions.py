@@ -60,10 +60,10 @@ def select_unrestored(
     recreated = []
     maybe_replaced = []
     for root, entries in open_entries.items():
-        found = live[root.place]
-        if not is_alive(found):
+        presence = live[root.place]
+        if not is_alive(presence):
             absent.append(root)
-        elif get_uid(found.document) != root.uid:  # Otherwise the deletion never took place.
+        elif get_uid(presence.document) != root.uid:  # Otherwise the deletion never took place.
             recreated.append(root)
             maybe_replaced += entries
     replaced = _find_replaced(reader, history, maybe_replaced)
@@ -112,10 +112,10 @@ def _find_replaced(
     replaced = find_outdated_revisions(reader.cluster, entries)
     doubtful = []
     for entry in entries:
-        found = live[entry.place]
-        if not is_alive(found):
+        presence = live[entry.place]
+        if not is_alive(presence):
             continue
-        if _is_routine_recreation(entry, found.document):
+        if _is_routine_recreation(entry, presence.document):
             replaced.add(entry)
         else:
             doubtful.append(entry)

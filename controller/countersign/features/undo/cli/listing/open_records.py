@@ -47,7 +47,7 @@ class OpenRecord(NamedTuple):
     # reactions.py sets the following fields.
     reactions: Sequence[HistoryEntry] = ()
     """What an application's operator deleted because of this deletion, the oldest first."""
-    is_enough: bool = True
+    restores_reactions: bool = True
     """Whether selecting the record also restores all its reactions."""
 
 
@@ -60,7 +60,7 @@ def try_listing_volumes(cluster: KubectlClient) -> RetainedVolumes:
 
 def list_open_records(
     reader: HistoryReader,
-    found: FoundAccidents,
+    search: FoundAccidents,
     records: Sequence[DeletionRecord],
     volumes: RetainedVolumes,
     failed: Mapping[str, FailedRead],
@@ -70,65 +70,65 @@ def list_open_records(
     Once its undo has begun, a record stays open while one of its copies is not restored. It also
     stays open if one of its volumes is released, and no newer record lists that volume.
     """
-    latest = {entry.place.key: entry.uid for entry in found.cascades.deletions.values()}
+    latest_uids = {entry.place.key: entry.uid for entry in search.cascades.deletions.values()}
     described = []
-    taken: set[str] = set()
+    seen_volumes: set[str] = set()
     unmarked: dict[str, list[HistoryEntry]] = {}
     for record in records:
-        own = [name for name in record.volume_names if name not in taken]
-        taken.update(own)
+        volume_names = [name for name in record.volume_names if name not in seen_volumes]
+        seen_volumes.update(volume_names)
         if record.is_discarded:
             continue
-        listed = _describe_record(found, record, volumes, failed.get(record.name))
+        listed = _build_open_record(search, record, volumes, failed.get(record.name))
         described.append(listed)
-        retained = {name: volumes.by_name[name] for name in own if name in volumes.by_name}
-        may_have_disk = record.has_released_volume(retained) or (own and volumes.error)
-        if _has_begun(found.history, record, listed.target) and not may_have_disk:
-            unmarked[record.name] = _list_unmarked(found.history, listed, latest)
+        retained = {name: volumes.by_name[name] for name in volume_names if name in volumes.by_name}
+        may_have_disk = record.has_released_volume(retained) or (volume_names and volumes.error)
+        if _has_undo_begun(search.history, record, listed.target) and not may_have_disk:
+            unmarked[record.name] = _list_unmarked(search.history, listed, latest_uids)
     copies = {entry: [entry] for entries in unmarked.values() for entry in entries}
-    left = set(select_unrestored(reader, found.history, copies))
+    unrestored = set(select_unrestored(reader, search.history, copies))
     open_records = []
     for listed in described:
         if listed.record.name not in unmarked:
             open_records.append(listed)
-        elif not left.isdisjoint(unmarked[listed.record.name]):
+        elif not unrestored.isdisjoint(unmarked[listed.record.name]):
             open_records.append(listed._replace(is_partly_restored=True))
     return open_records
 
 
-def _describe_record(
-    found: FoundAccidents,
+def _build_open_record(
+    search: FoundAccidents,
     record: DeletionRecord,
     volumes: RetainedVolumes,
     failure: FailedRead | None,
 ) -> OpenRecord:
     """Collects the deletions and volumes of a record, and notes a read that has failed."""
-    entries = [] if found.history.denial else list_entries_of_record(found.history, record)
+    entries = [] if search.history.denial else list_entries_of_record(search.history, record)
     attempts = [entry for entry in entries if entry.uid == record.target_uid]
     target = max(attempts, key=lambda entry: entry.at, default=None)
-    effects = [entry for entry in found.cascades.expand(entries) if entry.always]
+    effects = [entry for entry in search.cascades.expand(entries) if entry.always]
     if record.volumes and volumes.error:
         failure = failure or FailedRead("its volumes", volumes.error)
     unknown = Unknown(failure.subject, failure.error.is_forbidden) if failure else None
-    lost = record.volumes
+    shown = record.volumes
     # The record of a custom resource also lists the PVCs that its operator may leave alone.
     if record.is_undone or is_custom_resource_group(record.target.group):
-        lost = [volume for volume in lost if not is_bound(volumes.by_name.get(volume.name))]
+        shown = [volume for volume in shown if not is_bound(volumes.by_name.get(volume.name))]
     deletions = [*entries, *effects]
-    return OpenRecord(record, target, deletions, lost, is_partly_restored=False, unknown=unknown)
+    return OpenRecord(record, target, deletions, shown, is_partly_restored=False, unknown=unknown)
 
 
-def _has_begun(history: History, record: DeletionRecord, target: HistoryEntry | None) -> bool:
+def _has_undo_begun(history: History, record: DeletionRecord, target: HistoryEntry | None) -> bool:
     return record.is_undone or (target is not None and target.name in history.undone)
 
 
 def _list_unmarked(
-    history: History, listed: OpenRecord, latest: Mapping[str, str]
+    history: History, listed: OpenRecord, latest_uids: Mapping[str, str]
 ) -> list[HistoryEntry]:
     """Returns the last restorable copy of each object that no run has marked as restored.
 
-    `latest` has the UID of the last deleted object of each name. Once the target is back, what was
-    deleted again belongs to that later deletion.
+    `latest_uids` has the UID of the last deleted object of each name. Once the target is back, what
+    was deleted again belongs to that later deletion.
     """
     restored = {entry.place.key for entry in listed.deletions if entry.name in history.undone}
     copies = {}
@@ -136,6 +136,6 @@ def _list_unmarked(
         key = entry.place.key
         if key in restored or entry.lost or is_housekeeping(entry) or not is_open(history, entry):
             continue
-        if listed.record.target.key not in restored or latest.get(key, entry.uid) == entry.uid:
+        if listed.record.target.key not in restored or latest_uids.get(key, entry.uid) == entry.uid:
             copies[key] = entry
     return list(copies.values())

@@ -10,7 +10,9 @@ their deletions, as in accidents.py.
 
 from collections import defaultdict
 from collections.abc import Mapping, Sequence
+from typing import NamedTuple
 
+from countersign.features.undo.cli.listing.accidents import Roots
 from countersign.features.undo.cli.listing.open_records import OpenRecord
 from countersign.features.undo.cli.listing.search import FoundAccidents
 from countersign.features.undo.cli.plan.objects import plan_undo
@@ -26,12 +28,17 @@ from countersign.features.undo.history.kinds import is_custom_resource_group
 from countersign.kube.document import JsonObject
 
 
+class AccidentsAndRecords(NamedTuple):
+    search: FoundAccidents
+    records: list[OpenRecord]
+
+
 def fold_reactions(
     reader: HistoryReader,
-    found: FoundAccidents,
+    search: FoundAccidents,
     records: Sequence[OpenRecord],
     volumes: Mapping[str, JsonObject],
-) -> tuple[FoundAccidents, list[OpenRecord]]:
+) -> AccidentsAndRecords:
     """Moves reactions from the accidents to the records. `records` has the newest first."""
     released: defaultdict[str, list[DeletionRecord]] = defaultdict(list)
     approved: defaultdict[str, dict[HistoryEntry, str]] = defaultdict(dict)
@@ -41,30 +48,33 @@ def fold_reactions(
             released[record.target.namespace].append(record)
         elif listed.target and record.target.namespace:
             approved[record.target.namespace][listed.target] = record.name
-    uncaused = set(found.cascades.roots)
-    holders = {}  # For the UID of an object, the name of the newest record that restores it.
+    all_roots = set(search.cascades.roots)
+    record_by_uid = {}  # For the UID of an object, the name of the newest record that restores it.
     for listed in reversed(records):
         if listed.record.scope:
             disks = [disk for name in listed.record.namespaces for disk in released[name]]
-            for uid in _list_claims(reader, found, listed, disks, volumes):
-                entry = found.cascades.deletions.get(uid)
-                if entry is None or (entry in uncaused and _may_be_reaction(entry, listed.record)):
-                    holders[uid] = listed.record.name
-            holders.update((entry.uid, listed.record.name) for entry in listed.deletions)
+            for uid in _list_claims(reader, search, listed, disks, volumes):
+                entry = search.cascades.deletions.get(uid)
+                if entry is None or (entry in all_roots and _may_be_reaction(entry, listed.record)):
+                    record_by_uid[uid] = listed.record.name
+            record_by_uid.update((entry.uid, listed.record.name) for entry in listed.deletions)
     reactions: defaultdict[str, list[HistoryEntry]] = defaultdict(list)
     accidents = []
-    for roots in found.accidents:
-        causes = _find_causes(roots, approved[roots[0].place.namespace], holders)
-        for root, name in causes.items():
+    for roots in search.accidents:
+        record_by_root = _match_reactions(roots, approved[roots[0].place.namespace], record_by_uid)
+        for root, name in record_by_root.items():
             reactions[name].append(root)
-        if rest := [root for root in roots if root not in causes]:
-            accidents.append(rest)
-    return found._replace(accidents=accidents), _add_to_records(found, records, reactions, holders)
+        if unmatched := [root for root in roots if root not in record_by_root]:
+            accidents.append(unmatched)
+    return AccidentsAndRecords(
+        search._replace(accidents=accidents),
+        _add_to_records(search, records, reactions, record_by_uid),
+    )
 
 
 def _list_claims(
     reader: HistoryReader,
-    found: FoundAccidents,
+    search: FoundAccidents,
     listed: OpenRecord,
     disks: Sequence[DeletionRecord],
     volumes: Mapping[str, JsonObject],
@@ -73,7 +83,7 @@ def _list_claims(
     uids = {volume.uid for volume in listed.record.volumes}
     # No workload's copy is stored in a Secret, so loading these copies sends no request.
     workloads = [entry for entry in listed.deletions if disks and entry.place.group == "apps"]
-    changes = reader.load_changes(found.history, workloads, workloads)
+    changes = reader.load_changes(search.history, workloads, workloads)
     steps = plan_undo(changes, {entry.place: Absent() for entry in workloads})
     used = [
         disk for disk in disks if any(may_use_claim(step.wanted, disk.target) for step in steps)
@@ -90,14 +100,14 @@ def _may_be_reaction(claim: HistoryEntry, record: DeletionRecord) -> bool:
     return is_by_controller(claim) and (record.undone_at is None or claim.at < record.undone_at)
 
 
-def _find_causes(
-    roots: Sequence[HistoryEntry], approved: Mapping[HistoryEntry, str], holders: Mapping[str, str]
+def _match_reactions(
+    roots: Roots, approved: Mapping[HistoryEntry, str], record_by_uid: Mapping[str, str]
 ) -> dict[HistoryEntry, str]:
     """Returns those roots of one accident that are reactions, each with the name of its record.
 
     `approved` has the deletions of the targets in that namespace, with the names of their records.
     """
-    causes = {}
+    record_by_root = {}
     last_event = {target: target.at for target in approved}
     for root in reversed(roots):
         candidates = [
@@ -107,16 +117,16 @@ def _find_causes(
             and root.username != target.username
             and _may_follow(root, target)
         ]
-        if root.uid in holders:
-            causes[root] = holders[root.uid]
+        if root.uid in record_by_uid:
+            record_by_root[root] = record_by_uid[root.uid]
         elif candidates:
             # An operator names an object's parts after it.
-            cause = max(candidates, key=lambda target: (_is_part_of(root, target), target.at))
-            causes[root] = approved[cause]
+            cause = max(candidates, key=lambda target: (_is_named_after(root, target), target.at))
+            record_by_root[root] = approved[cause]
             last_event[cause] = root.at
         elif not is_by_controller(root):  # What follows is a reaction to this deletion instead.
             last_event = {target: at for target, at in last_event.items() if target.at > root.at}
-    return causes
+    return record_by_root
 
 
 def _may_follow(entry: HistoryEntry, target: HistoryEntry) -> bool:
@@ -129,44 +139,44 @@ def _may_follow(entry: HistoryEntry, target: HistoryEntry) -> bool:
     return entry.place.name == target.place.name or (has_operator and is_by_controller(entry))
 
 
-def _is_part_of(entry: HistoryEntry, target: HistoryEntry) -> bool:
+def _is_named_after(entry: HistoryEntry, target: HistoryEntry) -> bool:
     """Whether the object's name contains the target's, as `data-db-0` contains `db`."""
     return f"-{target.place.name}-" in f"-{entry.place.name}-"
 
 
 def _add_to_records(
-    found: FoundAccidents,
+    search: FoundAccidents,
     records: Sequence[OpenRecord],
     reactions: Mapping[str, Sequence[HistoryEntry]],
-    holders: Mapping[str, str],
+    record_by_uid: Mapping[str, str],
 ) -> list[OpenRecord]:
     """Returns the records, each with its reactions and the released disks that it restores.
 
     The record of such a disk is left out, so that it gets no row of its own.
     """
-    restored_by = dict(holders)
+    restored_by = dict(record_by_uid)
     for name, roots in reactions.items():
-        restored_by.update((entry.uid, name) for entry in found.cascades.expand(roots))
+        restored_by.update((entry.uid, name) for entry in search.cascades.expand(roots))
     disks: defaultdict[str, list[DeletionRecord]] = defaultdict(list)
-    left = []
+    with_rows = []
     for listed in records:
         record = listed.record
         if record.kind is RecordKind.RELEASED and record.target_uid in restored_by:
             disks[restored_by[record.target_uid]].append(record)
         else:
-            left.append(listed)
+            with_rows.append(listed)
     extended = []
-    for listed in left:
+    for listed in with_rows:
         name = listed.record.name
         roots = sorted(reactions.get(name, ()), key=lambda root: root.at)
         volumes = {volume.name: volume for disk in disks[name] for volume in disk.volumes}
         volumes.update((volume.name, volume) for volume in listed.volumes)
         extended.append(
             listed._replace(
-                deletions=[*listed.deletions, *found.cascades.expand(roots)],
+                deletions=[*listed.deletions, *search.cascades.expand(roots)],
                 volumes=list(volumes.values()),
                 reactions=roots,
-                is_enough=all(root.uid in holders for root in roots),
+                restores_reactions=all(root.uid in record_by_uid for root in roots),
             )
         )
     return extended

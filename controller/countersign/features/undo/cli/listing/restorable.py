@@ -88,13 +88,13 @@ def print_restorable_deletions(
         lambda: TolerantHistoryReader(cluster),
     )
     # Find what is left to restore, and group it.
-    found = find_accidents(reader, records, sys.maxsize if list_all else _MAX_ACCIDENTS)
-    history = found.history
+    search = find_accidents(reader, records, sys.maxsize if list_all else _MAX_ACCIDENTS)
+    history = search.history
     executed, failed = try_selecting_executed(cluster, reader, history, records)
-    restorable = list_open_records(reader, found, executed, volumes, failed)
-    found, restorable = fold_reactions(reader, found, restorable, volumes.by_name)
+    restorable = list_open_records(reader, search, executed, volumes, failed)
+    search, restorable = fold_reactions(reader, search, restorable, volumes.by_name)
     context = Context(cluster, terminal, UndoOptions(), now, reader, records)
-    accidents = fold_accidents(context, found)
+    accidents = fold_accidents(context, search)
     # Read what each name that a command might have would mean to `undo`.
     names = {name for accident in accidents for name in _group_by_name(accident.roots)}
     for listed in restorable:
@@ -103,16 +103,16 @@ def print_restorable_deletions(
         cluster,
         history,
         HistoryFilter(names=sorted(names)),
-        cascades=found.cascades,
+        cascades=search.cascades,
         records=records,
         executed=executed,
         approved={},
         volumes=volumes.by_name,
     )
     # Choose the rows, and print them.
-    has_more = found.has_more
+    has_more = search.has_more
     if not list_all:
-        accidents = merge_wide_accidents(reader, found, accidents, partial(_find_name, facts))
+        accidents = merge_wide_accidents(reader, search, accidents, partial(_find_name, facts))
         has_more = has_more or len(accidents) > _MAX_ACCIDENTS
         shown = choose_accidents(([accident.roots] for accident in accidents), _MAX_ACCIDENTS)
         accidents = [accident for accident in accidents if accident.roots in shown]
@@ -141,13 +141,13 @@ def _add_records(
     rows = []
     covered: set[str] = set()
     for row in accidents:
-        own = [disks[entry.uid] for entry in row.deletions if entry.uid in disks]
-        covered.update(record.name for record in own)
-        released = [volume for record in own for volume in record.volumes]
-        until = min([row.until, *(record.until for record in own)])
+        row_disks = [disks[entry.uid] for entry in row.deletions if entry.uid in disks]
+        covered.update(record.name for record in row_disks)
+        released = [volume for record in row_disks for volume in record.volumes]
+        until = min([row.until, *(record.until for record in row_disks)])
         rows.append(row._replace(volumes=released, until=until))
-    left = [listed for listed in records if listed.record.name not in covered]
-    record_rows = _build_record_rows(facts, history, left, volumes)
+    uncovered = [listed for listed in records if listed.record.name not in covered]
+    record_rows = _build_record_rows(facts, history, uncovered, volumes)
     # An accident may repeat a record's row, if somebody else deleted the target of the approval.
     commands = {row.arguments for row in record_rows}
     rows = [row for row in rows if row.arguments not in commands]
@@ -183,8 +183,8 @@ def _build_accident_row(
 
 def _rank_as_subject(facts: NameFacts, root: HistoryEntry) -> tuple[bool, int]:
     """Ranks the root as a row's title: namespaces and CRDs highest, then by size of cascade."""
-    is_holder = root.place.qualified_resource in ("namespaces", DEFINITIONS)
-    return is_holder, len(facts.cascades.expand([root]))
+    has_contents = root.place.qualified_resource in ("namespaces", DEFINITIONS)
+    return has_contents, len(facts.cascades.expand([root]))
 
 
 def _count_other_objects(
@@ -224,11 +224,11 @@ def _means_deletions(facts: NameFacts, meaning: Meaning, roots: Sequence[History
     """Whether a name with this meaning selects all the `roots`, and not a later deletion."""
     match meaning:
         case DeletionInHistory(causes=causes):
-            own = set(facts.cascades.expand(roots))
+            in_row = set(facts.cascades.expand(roots))
             for cause in causes:  # The name would fail over another row's object.
-                if cause not in own and is_server_error(facts.live.get(cause.place)):
+                if cause not in in_row and is_server_error(facts.live.get(cause.place)):
                     return False
-            return causes[0] in own and set(facts.cascades.expand(causes)).issuperset(roots)
+            return causes[0] in in_row and set(facts.cascades.expand(causes)).issuperset(roots)
         case _:
             targets = {record.target_uid for record in _list_meant_records(meaning)}
             return targets.issuperset(root.uid for root in roots)
@@ -266,7 +266,7 @@ def _format_arguments(facts: NameFacts, roots: Sequence[HistoryEntry]) -> str:
     groups = _group_by_name(roots)
     if len(groups) > 1:
         return shlex.join(
-            _find_name(facts, own) or own[0].name for _, own in sorted(groups.items())
+            _find_name(facts, group) or group[0].name for _, group in sorted(groups.items())
         )
     last = roots[0]
     is_named = _means_deletions(facts, decide_name(facts, _name_object(last.place)), roots)
@@ -290,13 +290,13 @@ def _build_record_rows(
     Of several disks with one PVC name, only the newest has that name in its command.
     """
     rows = []
-    taken = set()
+    used_arguments = set()
     for listed in records:
         record = listed.record
         arguments = _format_record_arguments(facts, history, listed)
-        if arguments in taken:
+        if arguments in used_arguments:
             arguments = record.name
-        taken.add(arguments)
+        used_arguments.add(arguments)
         deleted_at = find_deletion_time(record, listed.deletions, volumes)
         users = ["" if record.requester == UNKNOWN_REQUESTER else record.requester]
         users += [root.username for root in listed.reactions]
@@ -328,7 +328,7 @@ def _format_record_arguments(facts: NameFacts, history: History, listed: OpenRec
         roots = [listed.target, *listed.reactions]
         if _means_deletions(facts, meaning, roots):
             return shlex.quote(record.display_name)
-        if not listed.is_enough:
+        if not listed.restores_reactions:
             if _has_later_deletions(history, listed.target, listed.deletions):
                 return shlex.join(root.name for root in roots)
             return format_all_deletions_flags(roots)
@@ -338,10 +338,10 @@ def _format_record_arguments(facts: NameFacts, history: History, listed: OpenRec
 
 
 def _has_later_deletions(
-    history: History, first: HistoryEntry, own: Sequence[HistoryEntry]
+    history: History, first: HistoryEntry, in_row: Sequence[HistoryEntry]
 ) -> bool:
     """Whether `--all-deletions` from the whole second of `first` would select more than the row."""
-    uids = {entry.uid for entry in own}
+    uids = {entry.uid for entry in in_row}
     scope = build_scope([first.place.namespace])._replace(since=first.at.replace(microsecond=0))
     return any(
         entry.operation == DELETE and entry.uid not in uids and not is_housekeeping(entry)

@@ -40,7 +40,7 @@ class FoundAccidents(NamedTuple):
     """The roots of each accident, the latest first."""
     has_more: bool
     """Whether accidents or unchecked candidates were left out because of the limit."""
-    recorded: Cascades
+    always_recorded: Cascades
     """All that `recordDeletions: Always` has recorded, also outside `history`."""
 
 
@@ -57,8 +57,14 @@ def find_accidents(
     while True:
         batch = list(chain(*choose_accidents(group_across_namespaces(unread), batch_size)))
         if recorded.deletions:
-            history = reader.widen(history, join_scopes(base, _locate(recorded, batch)))
-        unread = [roots for roots in unread if not history.scope.covers(_locate(recorded, roots))]
+            history = reader.widen(
+                history, join_scopes(base, _build_scope_of_cascades(recorded, batch))
+            )
+        unread = [
+            roots
+            for roots in unread
+            if not history.scope.covers(_build_scope_of_cascades(recorded, roots))
+        ]
         cascades = read_cascades(reader, history, history.scope)
         accidents = group_into_accidents(list_open_roots(reader, history, cascades, records))
         shown = choose_accidents(group_across_namespaces([*accidents, *unread]), limit)
@@ -70,7 +76,7 @@ def find_accidents(
         batch_size *= max(3, limit // max(len(accidents), 1))
 
 
-def _locate(cascades: Cascades, roots: Sequence[HistoryEntry]) -> HistoryScope:
+def _build_scope_of_cascades(cascades: Cascades, roots: Sequence[HistoryEntry]) -> HistoryScope:
     return build_scope(entry.place.effective_namespace for entry in cascades.expand(roots))
 
 

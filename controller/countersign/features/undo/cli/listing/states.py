@@ -23,14 +23,16 @@ def add_states(
     """Returns the rows with `is_terminating` and `unknown` set. Reads all their objects at once."""
     places = [entry.place for row in rows for entry in _list_outermost(row.deletions)]
     live = try_reading_live_objects(reader.cluster, places)
-    uids = {get_uid(found) for found in select_present(live).values() if is_terminating(found)}
+    terminating_uids = {
+        get_uid(document) for document in select_present(live).values() if is_terminating(document)
+    }
     marked = []
     for row in rows:
         unknown = row.unknown or _find_unreadable(history, row, live)
         if not unknown and any(entry.name in reader.unread for entry in row.deletions):
             unknown = Unknown("its copies", is_denied=False)
-        is_ending = any(entry.uid in uids for entry in row.deletions)
-        marked.append(row._replace(is_terminating=is_ending, unknown=unknown))
+        has_terminating = any(entry.uid in terminating_uids for entry in row.deletions)
+        marked.append(row._replace(is_terminating=has_terminating, unknown=unknown))
     return marked
 
 
@@ -49,9 +51,13 @@ def _find_unreadable(history: History, row: DeletionRow, live: LiveObjects) -> U
     """Returns an unreadable object that is left to restore, preferably the row's subject."""
     unknown = None
     for entry in _list_outermost(row.deletions):
-        found = live[entry.place]
-        if isinstance(found, Unreadable) and is_open(history, entry) and not is_housekeeping(entry):
+        presence = live[entry.place]
+        if (
+            isinstance(presence, Unreadable)
+            and is_open(history, entry)
+            and not is_housekeeping(entry)
+        ):
             if entry.place.key == row.place.key:
-                return Unknown("", found.is_denied)
-            unknown = unknown or Unknown(entry.place.display_name, found.is_denied)
+                return Unknown("", presence.is_denied)
+            unknown = unknown or Unknown(entry.place.display_name, presence.is_denied)
     return unknown

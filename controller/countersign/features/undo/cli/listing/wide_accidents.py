@@ -29,7 +29,7 @@ from countersign.presentation.text import format_count
 
 def merge_wide_accidents(
     reader: HistoryReader,
-    found: FoundAccidents,
+    search: FoundAccidents,
     accidents: Sequence[Accident],
     find_name: Callable[[Roots], str],
 ) -> list[Accident]:
@@ -37,37 +37,39 @@ def merge_wide_accidents(
 
     `find_name` returns the name that selects an accident in a command with several names, or "".
     """
-    left = {accident.roots[0]: accident for accident in accidents}
+    unmerged = {accident.roots[0]: accident for accident in accidents}
     # An accident whose object is unreadable is not merged: somebody who is on call for one
     # namespace needs the command for that one.
-    live = try_reading_live_objects(reader.cluster, (root.place for root in left))
-    known = [left[root].roots for root in left if not isinstance(live[root.place], Unreadable)]
-    groups = list(filter(_is_wide, group_across_namespaces(known)))
+    live = try_reading_live_objects(reader.cluster, (root.place for root in unmerged))
+    readable = [
+        unmerged[root].roots for root in unmerged if not isinstance(live[root.place], Unreadable)
+    ]
+    groups = list(filter(_is_wide, group_across_namespaces(readable)))
     if not groups:
         return list(accidents)
     scope = HistoryScope(since=min(map(_find_start, groups)), is_ordinary=True)
-    entries = [*reader.read(scope).list_entries(scope), *found.recorded.deletions.values()]
+    entries = [*reader.read(scope).list_entries(scope), *search.always_recorded.deletions.values()]
     merged = []
     for group in groups:
-        parts = [left[roots[0]] for roots in group]
+        parts = [unmerged[roots[0]] for roots in group]
         user = group[0][0].username
         since = _find_start(group)
         arguments = ["--by", user, "--since", render_time(since)]
         selected = filter(HistoryFilter(user, since).matches_entry, entries)
         has_reactions = any(root.username != user for roots in group for root in roots)
-        if has_reactions or _would_undo_more(reader, found, parts, selected):
+        if has_reactions or _would_undo_more(reader, search, parts, selected):
             parts = [part for part in parts if find_name(part.roots)]
             arguments = sorted(find_name(part.roots) for part in parts)
         if _is_wide(part.roots for part in parts):
-            roots = [root for part in parts for root in left.pop(part.roots[0]).roots]
+            roots = [root for part in parts for root in unmerged.pop(part.roots[0]).roots]
             joined = [entry for part in parts for entry in part.joined]
             merged.append(Accident(roots, joined, arguments))
-    return [*merged, *left.values()]
+    return [*merged, *unmerged.values()]
 
 
 def describe_namespaces(roots: Roots) -> str:
     """Returns a text such as "2 deleted namespaces and 3 other namespaces (a, b, c and 2 more)"."""
-    deleted = {root.place.name for root in roots if root.place.qualified_resource == "namespaces"}
+    deleted = {root.place.name for root in roots if root.place.is_namespace}
     others = {root.place.namespace for root in roots} - deleted - {""}
     nouns = {"deleted namespace": deleted, "other namespace" if deleted else "namespace": others}
     counts = " and ".join(format_count(len(names), noun) for noun, names in nouns.items() if names)
@@ -85,15 +87,17 @@ def _find_start(group: Iterable[Roots]) -> datetime:
 
 def _would_undo_more(
     reader: HistoryReader,
-    found: FoundAccidents,
+    search: FoundAccidents,
     parts: Sequence[Accident],
     selected: Iterable[HistoryEntry],
 ) -> bool:
     """Whether undoing the `selected` entries may touch anything but the accident's `parts`."""
-    history = found.history
-    own = set(found.cascades.expand(root for part in parts for root in (*part.roots, *part.joined)))
-    others = [entry for entry in selected if entry not in own and not entry.undo_run]
-    others += [entry for entry in found.cascades.expand(others) if entry not in own]
+    history = search.history
+    in_accident = set(
+        search.cascades.expand(root for part in parts for root in (*part.roots, *part.joined))
+    )
+    others = [entry for entry in selected if entry not in in_accident and not entry.undo_run]
+    others += [entry for entry in search.cascades.expand(others) if entry not in in_accident]
     for entry in dict.fromkeys(others):
         if entry.name in history.undone:
             continue

@@ -57,19 +57,21 @@ def advise_on_namespace(namespace: str) -> str:
     )
 
 
-def suggest_authors(reader: HistoryReader, history: History, wanted: HistoryFilter) -> str | None:
+def suggest_authors(
+    reader: HistoryReader, history: History, history_filter: HistoryFilter
+) -> str | None:
     """Returns a message that lists who has made changes in the filter's time and namespace.
 
     The names that are most like `--by` come first. Returns None if there is nobody, or if `--by` is
     one of them, and so is not misspelt. Raises KubectlError.
     """
-    scope = build_scope([wanted.namespace]) if wanted.namespace else EVERYTHING
-    scope = scope._replace(since=wanted.since)
+    scope = build_scope([history_filter.namespace]) if history_filter.namespace else EVERYTHING
+    scope = scope._replace(since=history_filter.since)
     counts: Counter[str] = Counter()
     usernames = {}
     for entry in reader.widen(history, scope).list_entries(scope):
-        if entry.author and not (entry.undo_run or is_housekeeping(entry)):
-            if wanted.matches_entry(entry):
+        if entry.is_original_request and not is_housekeeping(entry):
+            if history_filter.matches_entry(entry):
                 return None
             counts[entry.author] += 1
             usernames[entry.author] = entry.username
@@ -79,7 +81,7 @@ def suggest_authors(reader: HistoryReader, history: History, wanted: HistoryFilt
     def measure_similarity(author: str) -> float:
         # People also type only a part, such as the name of a ServiceAccount.
         spellings = [author, usernames[author], *re.split("[:@/]", author)]
-        typed = wanted.by.casefold()
+        typed = history_filter.by.casefold()
         return max(SequenceMatcher(a=typed, b=word.casefold()).ratio() for word in spellings)
 
     nearest = sorted(counts, key=measure_similarity, reverse=True)
@@ -100,12 +102,12 @@ def suggest_matching_filters(reader: HistoryReader, history: History, namespace:
     scope = scope._replace(is_ordinary=True)
     counts: Counter[str] = Counter()
     for entry in reader.widen(history, scope).list_entries(scope):
-        if entry.author and not entry.undo_run:
+        if entry.is_original_request:
             flags = f"--by {entry.author} -n {entry.place.effective_namespace}"
             counts[flags.removesuffix(" -n ")] += 1
-    if found := ", ".join(f"{flags} ({count})" for flags, count in counts.most_common(_MAX_LISTED)):
+    if hints := ", ".join(f"{flags} ({count})" for flags, count in counts.most_common(_MAX_LISTED)):
         return (
-            f"No recorded change matches. Try one of these selections (number of changes): {found}."
+            f"No recorded change matches. Try one of these selections (number of changes): {hints}."
         )
     if namespace:
         return (

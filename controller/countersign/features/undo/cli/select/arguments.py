@@ -54,66 +54,74 @@ from countersign.features.undo.history.entry import HistoryEntry
 from countersign.kube.errors import CountersignError
 
 
-def select(context: Context, wanted: HistoryFilter, choose: ChooseDisk) -> Selection:
+def select(context: Context, history_filter: HistoryFilter, choose: ChooseDisk) -> Selection:
     """Returns what the arguments select. `choose` decides between disks that had one PVC name.
 
     A deletion may still be running, so its effects are not selected yet. gather.py waits for them.
     """
-    history = read_history_for_undo(context.reader, wanted, context.records)
+    history = read_history_for_undo(context.reader, history_filter, context.records)
     if context.options.all_deletions:
-        return select_all_deletions(context, history, wanted)
+        return select_all_deletions(context, history, history_filter)
     history, approved = find_deletions_of_requests(
-        context.cluster, context.reader, history, context.records, wanted.names
+        context.cluster, context.reader, history, context.records, history_filter.names
     )
     try:
-        if len(wanted.names) == 1 and not (wanted.by or wanted.since):
-            facts = _read_facts(context, history, wanted, approved)
-            return _select_by_name(context, history, wanted, facts, choose)
-        names = [approved[name].name if name in approved else name for name in wanted.names]
-        return _select_by_filter(context, history, wanted._replace(names=names))
+        if len(history_filter.names) == 1 and not (history_filter.by or history_filter.since):
+            facts = _read_facts(context, history, history_filter, approved)
+            return _select_by_name(context, history, history_filter, facts, choose)
+        names = [approved[name].name if name in approved else name for name in history_filter.names]
+        return _select_by_filter(context, history, history_filter._replace(names=names))
     except UnknownNameError as error:
-        raise add_possible_causes(context, wanted, error) from None
+        raise add_possible_causes(context, history_filter, error) from None
 
 
 def add_possible_causes(
-    context: Context, wanted: HistoryFilter, error: UnknownNameError
+    context: Context, history_filter: HistoryFilter, error: UnknownNameError
 ) -> UnknownNameError:
     """Returns the error with the reasons why the history may lack a correctly spelt name."""
-    named = {wanted.namespace or name.partition("/")[0] for name in wanted.names}
+    named = {history_filter.namespace or name.partition("/")[0] for name in history_filter.names}
     if unrecorded := named & list_unrecorded_namespaces(context.reader.store.own_namespace):
         return UnknownNameError(
             f"{error}\n"
             f"Most of what people delete in namespace {min(unrecorded)} is never recorded. "
             "Restore it from your own manifests or backups."
         )
-    lines = [str(error), explain_unknown_name(context, wanted), *mention_gaps(context, wanted)]
+    lines = [
+        str(error),
+        explain_unknown_name(context, history_filter),
+        *mention_gaps(context, history_filter),
+    ]
     return UnknownNameError("\n".join(filter(None, lines)))
 
 
-def _select_by_filter(context: Context, history: History, wanted: HistoryFilter) -> Selection:
+def _select_by_filter(
+    context: Context, history: History, history_filter: HistoryFilter
+) -> Selection:
     """Selects the changes that the filter matches, and the deletions that its names mean.
 
     `select_changes` does not see the deletions that only `recordDeletions: Always` has recorded. So
     the names of such deletions are resolved here, and it gets only the other names.
     """
     causes = []
-    others = []
-    recorded = [entry for entry in history.list_entries(history.scope) if entry.always]
-    for name in wanted.names:
-        named = [entry for entry in recorded if is_name_of_entry(name, entry)]
-        if named and wanted.matches_entry(named[0]):
+    other_names = []
+    always_recorded = [entry for entry in history.list_entries(history.scope) if entry.always]
+    for name in history_filter.names:
+        named = [entry for entry in always_recorded if is_name_of_entry(name, entry)]
+        if named and history_filter.matches_entry(named[0]):
             causes.append(named[0])
         else:
-            others.append(name)
-    if others and recorded and not (wanted.by or wanted.since):
-        deletions = _find_deletions_of_objects(context, history, wanted._replace(names=others))
+            other_names.append(name)
+    if other_names and always_recorded and not (history_filter.by or history_filter.since):
+        deletions = _find_deletions_of_objects(
+            context, history, history_filter._replace(names=other_names)
+        )
         causes += chain.from_iterable(deletions.values())
-        others = [name for name in others if name not in deletions]
+        other_names = [name for name in other_names if name not in deletions]
     if not causes:
-        return select_changes(context, history, wanted)
+        return select_changes(context, history, history_filter)
     selection = Selection(SelectionKind.CHANGES, history)
-    if others:
-        selection = select_changes(context, history, wanted._replace(names=others))
+    if other_names:
+        selection = select_changes(context, history, history_filter._replace(names=other_names))
     cascades = read_cascades(context.reader, history, history.scope)
     selected = [change.entry for change in selection.changes if change.selected]
     selected += [cause for cause in causes if not cause.always]
@@ -122,12 +130,12 @@ def _select_by_filter(context: Context, history: History, wanted: HistoryFilter)
 
 
 def _find_deletions_of_objects(
-    context: Context, history: History, wanted: HistoryFilter
+    context: Context, history: History, history_filter: HistoryFilter
 ) -> dict[str, Sequence[HistoryEntry]]:
     """Maps each name that means a deleted object to its deletions, and omits the other names."""
-    facts = _read_facts(context, history, wanted, {})
+    facts = _read_facts(context, history, history_filter, approved={})
     deletions = {}
-    for name in wanted.names:
+    for name in history_filter.names:
         meaning = decide_one_of_several_names(facts, name, created=context.options.created)
         if isinstance(meaning, UnusableName):
             raise CountersignError(meaning.explanation)
@@ -137,11 +145,14 @@ def _find_deletions_of_objects(
 
 
 def _read_facts(
-    context: Context, history: History, wanted: HistoryFilter, approved: Mapping[str, HistoryEntry]
+    context: Context,
+    history: History,
+    history_filter: HistoryFilter,
+    approved: Mapping[str, HistoryEntry],
 ) -> NameFacts:
     """Reads what names.py needs to know. For `approved`, see `NameFacts.approved`."""
     cluster = context.cluster
-    named = list_records_named(context.records, wanted.qualify(wanted.names[0]))
+    named = list_records_named(context.records, history_filter.qualify(history_filter.names[0]))
     cascades = Cascades(())
     if history.has_always_recorded(history.scope) or any(
         record.target.namespace for record in named
@@ -151,27 +162,31 @@ def _read_facts(
     facts = read_name_facts(
         cluster,
         history,
-        wanted,
+        history_filter,
         cascades=cascades,
         records=context.records,
         executed=executed,
         approved=approved,
         failed=failed,
     )
-    for name in wanted.names:
+    for name in history_filter.names:
         check_reads(facts, name)
     return facts
 
 
 def _select_by_name(
-    context: Context, history: History, wanted: HistoryFilter, facts: NameFacts, choose: ChooseDisk
+    context: Context,
+    history: History,
+    history_filter: HistoryFilter,
+    facts: NameFacts,
+    choose: ChooseDisk,
 ) -> Selection:
     """Asks `decide_name` what the filter's only name means, and selects that."""
-    name = wanted.qualify(wanted.names[0])
+    name = history_filter.qualify(history_filter.names[0])
     retained = facts.disks.get(name, ())
     # With `--replace`, the user wants the deleted object in place of the newer one.
     created = context.options.created and not context.options.replace
-    meaning = decide_name(facts, wanted.names[0], wanted.namespace, created=created)
+    meaning = decide_name(facts, history_filter.names[0], history_filter.namespace, created=created)
     match meaning:
         case DeletionInHistory(causes, records, namesakes, is_gone):
             return Selection(
@@ -187,8 +202,8 @@ def _select_by_name(
             disks = list(map(choose, choices))
             claims = [claim for disk in disks for claim in disk.record.unpack_claims()]
             notes = describe_other_disks(facts.records, retained, name, disks)
-            own_records = [disk.record for disk in disks]
-            return Selection(SelectionKind.DISKS, history, claims, own_records, notes=notes)
+            records = [disk.record for disk in disks]
+            return Selection(SelectionKind.DISKS, history, claims, records, notes=notes)
         case DeletionWithRecord(record, older):
             if record.name in facts.failed:
                 facts.failed[record.name].check(record)
@@ -196,7 +211,9 @@ def _select_by_name(
             notes += describe_older_deletions(name, older)
             return Selection(SelectionKind.DELETION, history, records=[record], notes=notes)
         case LatestChange(change):
-            selection = _select_latest_change(context, history, wanted._replace(names=[change]))
+            selection = _select_latest_change(
+                context, history, history_filter._replace(names=[change])
+            )
             notes = describe_other_disks(facts.records, retained, name, ())
             return selection._replace(notes=notes)
         case UnusableName(explanation):
@@ -205,15 +222,17 @@ def _select_by_name(
             assert_never(meaning)
 
 
-def _select_latest_change(context: Context, history: History, wanted: HistoryFilter) -> Selection:
+def _select_latest_change(
+    context: Context, history: History, history_filter: HistoryFilter
+) -> Selection:
     """Selects the latest change that the filter's only name matches.
 
     If a namespace has that name, the user may have meant its contents, and gets advice on those.
     """
-    name = wanted.qualify(wanted.names[0])
+    name = history_filter.qualify(history_filter.names[0])
     contents = describe_contents_of_namespace(history, context.records, name)
     try:
-        selection = select_changes(context, history, wanted)
+        selection = select_changes(context, history, history_filter)
     except UnknownNameError:
         if not contents:
             raise

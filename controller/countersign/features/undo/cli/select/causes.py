@@ -39,13 +39,15 @@ _MAX_OLDER: Final = 3
 _MAX_LISTED: Final = 5
 
 
-def select_all_deletions(context: Context, history: History, wanted: HistoryFilter) -> Selection:
+def select_all_deletions(
+    context: Context, history: History, history_filter: HistoryFilter
+) -> Selection:
     """Selects for `--all-deletions` what anybody has deleted in the filter's namespace and time."""
     history.check_readable()
     if not context.reader.store.namespace:
         raise CountersignError(NO_HISTORY)
     cascades = read_cascades(context.reader, history, history.scope)
-    matching = filter(wanted.matches_entry, cascades.deletions.values())
+    matching = filter(history_filter.matches_entry, cascades.deletions.values())
     causes = [entry for entry in matching if not is_housekeeping(entry)]
     records = find_approved_deletions(context.records, causes)
     selection = Selection(SelectionKind.CHANGES, history, (), records, causes, cascades)
@@ -93,7 +95,7 @@ def describe_choice(namesakes: Sequence[HistoryEntry], causes: Sequence[HistoryE
     return notes
 
 
-def add_causes(context: Context, wanted: HistoryFilter, selection: Selection) -> Selection:
+def add_causes(context: Context, history_filter: HistoryFilter, selection: Selection) -> Selection:
     """Adds deletions to `Selection.causes`, so that their effects are restored too.
 
     For example, an agent has deleted a custom resource, and the garbage collector then deleted the
@@ -101,11 +103,11 @@ def add_causes(context: Context, wanted: HistoryFilter, selection: Selection) ->
     history and the cascades that are needed to find their effects.
     """
     deleted = _list_selected_deletions(context, selection)
-    if not (deleted or wanted.by):
+    if not (deleted or history_filter.by):
         return selection
     entries = [*deleted, *selection.causes]
     scope = build_scope_of_effects(entry.place.effective_namespace for entry in entries)
-    if wanted.by:
+    if history_filter.by:
         scope = join_scopes(scope, selection.history.scope)
     history = context.reader.widen(selection.history, scope)
     selection = selection._replace(history=history)
@@ -113,7 +115,7 @@ def add_causes(context: Context, wanted: HistoryFilter, selection: Selection) ->
         return selection
     cascades = read_cascades(context.reader, history, scope)
     selected = {(entry.uid, entry.username) for entry in deleted}
-    causes = _find_causes(cascades, wanted, selected)
+    causes = _find_causes(cascades, history_filter, selected)
     all_causes = list(dict.fromkeys([*selection.causes, *causes]))
     selection = selection._replace(causes=all_causes, cascades=cascades)
     only_filtered = [cause for cause in causes if (cause.uid, cause.username) not in selected]
@@ -121,7 +123,7 @@ def add_causes(context: Context, wanted: HistoryFilter, selection: Selection) ->
 
 
 def _find_causes(
-    cascades: Cascades, wanted: HistoryFilter, selected: set[tuple[str, str]]
+    cascades: Cascades, history_filter: HistoryFilter, selected: set[tuple[str, str]]
 ) -> list[HistoryEntry]:
     """Returns the `selected` deletions, and those that `--by` and `--since` match together.
 
@@ -130,7 +132,12 @@ def _find_causes(
     """
     causes = []
     for entry in cascades.deletions.values():
-        is_matched = wanted.by and wanted.since and entry.always and wanted.matches_entry(entry)
+        is_matched = (
+            history_filter.by
+            and history_filter.since
+            and entry.always
+            and history_filter.matches_entry(entry)
+        )
         if is_matched or (entry.uid, entry.username) in selected:
             causes.append(entry)
     if not any(entry.always for entry in cascades.expand(causes)):
@@ -152,15 +159,15 @@ def _list_selected_deletions(context: Context, selection: Selection) -> list[His
     return [entry for entry in entries if entry.operation == DELETE and entry.uid not in created]
 
 
-def explain_unselected_deletions(wanted: HistoryFilter, selection: Selection) -> str:
+def explain_unselected_deletions(history_filter: HistoryFilter, selection: Selection) -> str:
     """Returns a warning if `--by` matches deletions that also need `--since`, or ""."""
-    if not wanted.by or wanted.since:
+    if not history_filter.by or history_filter.since:
         return ""
     deletions = selection.cascades.deletions.values()
-    if not any(entry.always and wanted.matches_entry(entry) for entry in deletions):
+    if not any(entry.always and history_filter.matches_entry(entry) for entry in deletions):
         return ""
     return (
-        f"The history has deletions by {wanted.by} "
+        f"The history has deletions by {history_filter.by} "
         "that are selected only if you add --since TIME. "
         f"`{format_command('undo')}` lists them."
     )

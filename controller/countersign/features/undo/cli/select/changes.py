@@ -36,23 +36,26 @@ _MAX_LISTED: Final = 5
 
 
 def match_entries(
-    store: HistoryStore, history: History, wanted: HistoryFilter, entries: Iterable[HistoryEntry]
+    store: HistoryStore,
+    history: History,
+    history_filter: HistoryFilter,
+    entries: Iterable[HistoryEntry],
 ) -> list[HistoryEntry]:
     """Returns those of the history's `entries` that a filter from the user matches.
 
     Raises UnknownNameError for a name that matches nothing.
     """
     history.check_readable()
-    found = list(filter(wanted.matches_entry, entries))
-    for name in wanted.names:
-        if not any(wanted.matches_name(name, entry) for entry in found):
+    matching = list(filter(history_filter.matches_entry, entries))
+    for name in history_filter.names:
+        if not any(history_filter.matches_name(name, entry) for entry in matching):
             raise build_unknown_name_error(name)
     if not store.namespace:
         raise CountersignError(NO_HISTORY)
-    return found
+    return matching
 
 
-def select_changes(context: Context, history: History, wanted: HistoryFilter) -> Selection:
+def select_changes(context: Context, history: History, history_filter: HistoryFilter) -> Selection:
     """Selects the changes that the filter matches, and the records of their approved deletions.
 
     The objects' other changes are loaded too, but not as `selected`. They are the *evidence* that
@@ -60,22 +63,24 @@ def select_changes(context: Context, history: History, wanted: HistoryFilter) ->
     """
     # The name of a deletion record stands for the name of its target.
     targets = {record.name: record.display_name for record in context.records}
-    wanted = wanted._replace(names=[targets.get(name, name) for name in wanted.names])
-    evidence = history.list_ordinary_entries(history.scope._replace(since=wanted.since))
-    matching = match_entries(context.reader.store, history, wanted, evidence)
-    entries = [entry for entry in matching if _is_meant(wanted, entry)]
-    _check_one_namespace(wanted.names, entries)
+    history_filter = history_filter._replace(
+        names=[targets.get(name, name) for name in history_filter.names]
+    )
+    evidence = history.list_ordinary_entries(history.scope._replace(since=history_filter.since))
+    matching = match_entries(context.reader.store, history, history_filter, evidence)
+    entries = [entry for entry in matching if _is_meant(history_filter, entry)]
+    _check_one_namespace(history_filter.names, entries)
     changes = context.reader.load_changes(history, entries, evidence)
-    changes = _drop_links_by_undo(changes, evidence)
-    if wanted.names and not (wanted.by or wanted.since):
-        changes = _keep_latest_of_each_name(context, wanted, changes)
+    changes = _deselect_owner_updates_by_undo(changes, evidence)
+    if history_filter.names and not (history_filter.by or history_filter.since):
+        changes = _keep_latest_of_each_name(context, history_filter, changes)
     warnings = []
-    if reached := {entry.place.display_name for entry in entries if entry.operation == CONNECT}:
+    if connected := {entry.place.display_name for entry in entries if entry.operation == CONNECT}:
         warning = (
             "What was done through exec or another connection cannot be undone: "
-            f"{format_truncated_list(sorted(reached), _MAX_LISTED)}."
+            f"{format_truncated_list(sorted(connected), _MAX_LISTED)}."
         )
-        if wanted.names and not changes:
+        if history_filter.names and not changes:
             raise CountersignError(warning)
         warnings.append(warning)
     selected = (change.entry for change in changes if change.selected)
@@ -83,17 +88,21 @@ def select_changes(context: Context, history: History, wanted: HistoryFilter) ->
     return Selection(SelectionKind.CHANGES, history, changes, records, warnings=warnings)
 
 
-def _is_meant(wanted: HistoryFilter, entry: HistoryEntry) -> bool:
+def _is_meant(history_filter: HistoryFilter, entry: HistoryEntry) -> bool:
     """Whether the user means an entry that the filter matches."""
     # A write by `undo` is nobody's new work, so only the name of its entry or its run selects it.
     if entry.undo_run:
-        return any(name == entry.undo_run or is_name_of_entry(name, entry) for name in wanted.names)
+        return any(
+            name == entry.undo_run or is_name_of_entry(name, entry) for name in history_filter.names
+        )
     # Any filter selects an agent's change. A person's needs a NAME or `--by`, and one by a
     # built-in controller needs a NAME.
-    return bool(wanted.names or (entry.author and (wanted.by or entry.agents)))
+    return bool(
+        history_filter.names or (not entry.is_by_kubernetes and (history_filter.by or entry.agents))
+    )
 
 
-def _drop_links_by_undo(
+def _deselect_owner_updates_by_undo(
     changes: Sequence[RecordedChange], evidence: Sequence[HistoryEntry]
 ) -> list[RecordedChange]:
     """Deselects the updates with which an earlier `undo` gave objects their owners back.
@@ -125,7 +134,7 @@ def _check_one_namespace(names: Sequence[str], entries: Sequence[HistoryEntry]) 
 
 
 def _keep_latest_of_each_name(
-    context: Context, wanted: HistoryFilter, changes: Sequence[RecordedChange]
+    context: Context, history_filter: HistoryFilter, changes: Sequence[RecordedChange]
 ) -> list[RecordedChange]:
     """Deselects all but the latest stored change of each named object.
 
@@ -135,16 +144,22 @@ def _keep_latest_of_each_name(
     live = try_reading_live_objects(context.cluster, places)
     meant = set()
     for change in changes:
-        if change.selected and change.entry.undo_run and change.entry.undo_run in wanted.names:
+        if (
+            change.selected
+            and change.entry.undo_run
+            and change.entry.undo_run in history_filter.names
+        ):
             meant.add(change.entry.name)
     for group in group_changes_by_object(changes):
-        found = live[group[-1].entry.place]
+        presence = live[group[-1].entry.place]
         stored = group
-        if not isinstance(found, Unreadable):  # Otherwise its step reports the failed read.
-            stored = select_changes_persisted_by_api_server(group, get_document(found))
+        if not isinstance(presence, Unreadable):  # Otherwise its step reports the failed read.
+            stored = select_changes_persisted_by_api_server(group, get_document(presence))
         selected = [change.entry for change in stored if change.selected]
-        for name in wanted.names:
-            matching = [entry.name for entry in selected if wanted.matches_name(name, entry)]
+        for name in history_filter.names:
+            matching = [
+                entry.name for entry in selected if history_filter.matches_name(name, entry)
+            ]
             meant.update(matching[-1:])
     return [change._replace(selected=change.entry.name in meant) for change in changes]
 
@@ -172,7 +187,7 @@ def find_created_objects_to_keep(
         for entry in later:
             if entry.operation != DELETE or entry.uid != creation.uid:
                 continue
-            is_by_another = entry.author not in ("", creation.author)
+            is_by_another = not entry.is_by_kubernetes and entry.author != creation.author
             if is_by_another or entry.is_approved or entry.uid in approved:
                 kept.add(entry.uid)
     return kept

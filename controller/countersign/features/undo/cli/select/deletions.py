@@ -5,6 +5,7 @@ really took place is called *executed*. The functions raise CountersignError.
 """
 
 from collections.abc import Iterable, Mapping, Sequence
+from typing import NamedTuple
 
 from countersign.api.deletion_triggers import MEMBERS
 from countersign.cli.cluster.kubectl import KubectlClient, KubectlError
@@ -29,6 +30,11 @@ from countersign.features.undo.history.kinds import CLAIMS, would_creation_start
 from countersign.features.undo.history.manifests import drop_status_conditions_set_since
 from countersign.kube.document import JsonObject, get_mapping, get_uid, is_terminating
 from countersign.kube.times import format_time
+
+
+class ExecutedRecords(NamedTuple):
+    records: list[DeletionRecord]
+    failed_reads_by_record: dict[str, FailedRead]
 
 
 def list_records_named(records: Sequence[DeletionRecord], name: str) -> list[DeletionRecord]:
@@ -104,8 +110,8 @@ def load_changes_of_record(
         for saved in record.unpack_claims():
             changes = [_revert_trigger(change, saved) for change in changes]
     copied = {change.entry.place for change in changes if change.body and change.selected}
-    own = [saved for saved in record.unpack_objects() if saved.entry.place not in copied]
-    return [*changes, *own]
+    from_record = [saved for saved in record.unpack_objects() if saved.entry.place not in copied]
+    return [*changes, *from_record]
 
 
 def _revert_trigger(change: RecordedChange, saved: RecordedChange) -> RecordedChange:
@@ -141,7 +147,7 @@ def try_selecting_executed(
     reader: HistoryReader,
     history: History,
     records: Sequence[DeletionRecord],
-) -> tuple[list[DeletionRecord], dict[str, FailedRead]]:
+) -> ExecutedRecords:
     """Returns the records of executed deletions, and the reads that failed.
 
     A record is left out only if its deletion is known never to have been made. An approved deletion
@@ -172,7 +178,7 @@ def try_selecting_executed(
             if _has_removed_any_object(cluster, changes):
                 continue
         never_made.add(record.name)
-    return [record for record in records if record.name not in never_made], failed
+    return ExecutedRecords([record for record in records if record.name not in never_made], failed)
 
 
 def _has_removed_any_object(cluster: KubectlClient, changes: Sequence[RecordedChange]) -> bool:
@@ -183,13 +189,13 @@ def _has_removed_any_object(cluster: KubectlClient, changes: Sequence[RecordedCh
     entries = []
     for change in changes:
         place = change.entry.place
-        is_holder = place.qualified_resource in ("namespaces", CLAIMS)
+        is_namespace_or_pvc = place.qualified_resource in ("namespaces", CLAIMS)
         is_open = change.selected and not change.undone and change.entry.operation == DELETE
-        if is_open and not (is_holder or would_creation_start_backup_or_job(place)):
+        if is_open and not (is_namespace_or_pvc or would_creation_start_backup_or_job(place)):
             entries.append(change.entry)
-    found = try_reading_live_objects(cluster, (entry.place for entry in entries))
+    live_objects = try_reading_live_objects(cluster, (entry.place for entry in entries))
     for entry in entries:
-        live = found[entry.place]
+        live = live_objects[entry.place]
         if not is_alive(live):
             return True
         # A copy from the record itself has no UID. A record without the key `history`, as written

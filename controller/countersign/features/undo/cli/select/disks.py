@@ -88,12 +88,14 @@ def _group_by_claim(named: Sequence[DeletionRecord], disks: Sequence[Disk]) -> l
         by_claim.setdefault(disk.claim, []).append(disk)
     choices = []
     for claim in sorted({record.display_name for record in named}):
-        found = by_claim.get(claim, [])
-        begun = [disk for disk in found if disk.record.restoring_into]
-        if len(begun) == 1:  # The user has chosen already, and repeats the command.
-            found = begun
-        if len(found) > 1 or any(disk.record.kind is RecordKind.RELEASED for disk in found):
-            choices.append(found)
+        candidates = by_claim.get(claim, [])
+        being_restored = [disk for disk in candidates if disk.record.restoring_into]
+        if len(being_restored) == 1:  # The user has chosen already, and repeats the command.
+            candidates = being_restored
+        if len(candidates) > 1 or any(
+            disk.record.kind is RecordKind.RELEASED for disk in candidates
+        ):
+            choices.append(candidates)
     return choices
 
 
@@ -119,12 +121,15 @@ def _drop_outdated(records: Sequence[DeletionRecord]) -> list[DeletionRecord]:
 
     The owner had dropped those earlier, as in a scale-down. `records` has the newest first.
     """
-    last: dict[str, datetime] = {}
+    last_by_owner: dict[str, datetime] = {}
     current = []
     for record in records:
         for claim in record.unpack_claims():
             owner = min(get_owner_uids(claim.body["object"]), default=record.name)
-            if last.setdefault(owner, record.approved) - record.approved <= _LONGEST_DELETION:
+            if (
+                last_by_owner.setdefault(owner, record.approved) - record.approved
+                <= _LONGEST_DELETION
+            ):
                 current.append(record)
     return current
 
@@ -135,12 +140,12 @@ def find_released_records(records: Sequence[DeletionRecord], name: str) -> list[
     The name is that of a record, a PVC, a namespace or a volume.
     """
     released = [record for record in records if record.kind is RecordKind.RELEASED]
-    found = [
+    named = [
         record
         for record in released
         if name in (record.name, record.display_name, *record.namespaces)
     ]
-    return found or [record for record in released if name in record.volume_names]
+    return named or [record for record in released if name in record.volume_names]
 
 
 def list_disks(records: Sequence[DeletionRecord], volumes: Mapping[str, JsonObject]) -> list[Disk]:

@@ -44,7 +44,7 @@ class _Period(NamedTuple):
 def find_evicted_users(
     context: Context,
     history: History,
-    wanted: HistoryFilter,
+    history_filter: HistoryFilter,
     changes: Sequence[RecordedChange],
     records: Sequence[DeletionRecord],
 ) -> list[str]:
@@ -52,20 +52,20 @@ def find_evicted_users(
     selected = [change for change in changes if change.selected]
     entries = [change.entry for change in selected]
     periods = [
-        *_list_filtered_periods(context, wanted, entries),
+        *_list_filtered_periods(context, history_filter, entries),
         *_list_cascade_periods(history, entries, records),
     ]
     if all(change.is_from_operator for change in selected):
-        periods += _list_periods_of_disks(wanted, records)
+        periods += _list_periods_of_disks(history_filter, records)
     return _match_periods(context, periods)
 
 
-def explain_unknown_name(context: Context, wanted: HistoryFilter) -> str:
+def explain_unknown_name(context: Context, history_filter: HistoryFilter) -> str:
     """Returns a sentence if the history may have evicted what the names mean, or else ""."""
-    since = wanted.since or context.now - DEFAULT_KEEP_DELETED
+    since = history_filter.since or context.now - DEFAULT_KEEP_DELETED
     periods = []
-    for name in wanted.names:
-        namespace = wanted.namespace or name.partition("/")[0]
+    for name in history_filter.names:
+        namespace = history_filter.namespace or name.partition("/")[0]
         periods += [_Period(pool, namespace, "", since) for pool in (ALWAYS, BY_NAMESPACE)]
         if "/" in name:  # It may be KIND/NAME of a cluster-scoped object.
             periods.append(_Period(ALWAYS, "", "", since))
@@ -80,23 +80,28 @@ def explain_unknown_name(context: Context, wanted: HistoryFilter) -> str:
 
 
 def _list_filtered_periods(
-    context: Context, wanted: HistoryFilter, selected: Sequence[HistoryEntry]
+    context: Context, history_filter: HistoryFilter, selected: Sequence[HistoryEntry]
 ) -> Iterator[_Period]:
     """Yields the periods that `--by`, `--since` and `-n` select."""
-    if wanted.names:
+    if history_filter.names:
         return
-    spans = [entry.until - entry.at for entry in selected]
-    since = wanted.since or context.now - max(spans, default=DEFAULT_KEEP_DELETED)
+    lifetimes = [entry.until - entry.at for entry in selected]
+    since = history_filter.since or context.now - max(lifetimes, default=DEFAULT_KEEP_DELETED)
     # `--by` may give an agent's username, but the times are stored under the agent's name.
-    users = {wanted.by, *(entry.author for entry in selected if entry.author)}
+    users = {history_filter.by, *(entry.author for entry in selected if not entry.is_by_kubernetes)}
     for user in users:
-        if wanted.namespace:
-            yield _Period(BY_NAMESPACE, wanted.namespace, user, since)
+        if history_filter.namespace:
+            yield _Period(BY_NAMESPACE, history_filter.namespace, user, since)
         else:
             yield _Period(DELETIONS, "", user, since)
             yield _Period(UPDATES, "", user, since)
-    if (wanted.by or context.options.all_deletions) and wanted.since:
-        yield _Period(ALWAYS, wanted.namespace or ANY_NAMESPACE, wanted.by, wanted.since)
+    if (history_filter.by or context.options.all_deletions) and history_filter.since:
+        yield _Period(
+            ALWAYS,
+            history_filter.namespace or ANY_NAMESPACE,
+            history_filter.by,
+            history_filter.since,
+        )
 
 
 def _list_cascade_periods(
@@ -111,14 +116,14 @@ def _list_cascade_periods(
     scope = build_scope(entry.place.effective_namespace for entry in selected)
     cascades = Cascades([*history.list_entries(scope), *selected])
     for root in cascades.roots:
-        if not root.author:  # A built-in controller began it.
+        if root.is_by_kubernetes:
             continue
         causes = [entry for entry in cascades.expand([root]) if cascades.has_effects(entry)]
         is_selected = any(cause.uid in deleted for cause in (root, *causes))
         if not is_selected:
             continue
         since = root.at
-        if root.place.qualified_resource == "namespaces":
+        if root.place.is_namespace:
             since -= LONGEST_PRUNE  # A tool may have deleted its contents first, one by one.
         yield _Period(ALWAYS, root.place.effective_namespace, root.username, since)
         # Cluster-scoped objects may have gone in the same accident.
@@ -147,14 +152,14 @@ def _find_deleted_uids(
 
 
 def _list_periods_of_disks(
-    wanted: HistoryFilter, records: Sequence[DeletionRecord]
+    history_filter: HistoryFilter, records: Sequence[DeletionRecord]
 ) -> Iterator[_Period]:
     """Yields a period for each namespace that the user names, and of which only disks are left.
 
     Nothing says who deleted that namespace, so the period is for all users.
     """
     for record in records:
-        for namespace in set(record.namespaces).intersection(wanted.names):
+        for namespace in set(record.namespaces).intersection(history_filter.names):
             yield _Period(ALWAYS, namespace, "", record.approved - LONGEST_RELEASE)
 
 

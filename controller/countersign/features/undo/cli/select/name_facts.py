@@ -13,10 +13,7 @@ from countersign.cli.cluster.kubectl import KubectlClient, KubectlError
 from countersign.features.undo.cli.read.cascades import list_namesakes
 from countersign.features.undo.cli.read.change_requests import read_requested_deletion
 from countersign.features.undo.cli.read.entries_by_name import EntriesByName
-from countersign.features.undo.cli.read.history import (
-    History,
-    build_scope,
-)
+from countersign.features.undo.cli.read.history import History, build_scope
 from countersign.features.undo.cli.read.history_filter import HistoryFilter
 from countersign.features.undo.cli.read.history_reader import HistoryReader
 from countersign.features.undo.cli.read.live import try_reading_live_objects
@@ -55,7 +52,7 @@ class NameFacts(NamedTuple):
 def read_name_facts(
     cluster: KubectlClient,
     history: History,
-    wanted: HistoryFilter,
+    history_filter: HistoryFilter,
     *,
     cascades: Cascades,
     records: Sequence[DeletionRecord],
@@ -68,14 +65,14 @@ def read_name_facts(
 
     An object that cannot be read counts as deleted. So act on a name only after `check_reads`.
     """
-    entries = _match_names(history, records, wanted)
+    entries = _match_names(history, records, history_filter)
     deleted: set[ObjectLocation] = set()
     for matching in entries.values():
         deleted.update(entry.place for entry in matching if entry.operation == DELETE)
     live = try_reading_live_objects(cluster, deleted)
     related = _index_records(records)
     disks = []
-    for name in map(wanted.qualify, wanted.names):
+    for name in map(history_filter.qualify, history_filter.names):
         if is_name_of_disks(related.get(name, ()), name):
             if volumes is None:
                 volumes = read_volumes_of(cluster, records)
@@ -125,9 +122,9 @@ def check_reads(facts: NameFacts, name: str) -> None:
         if is_update and entry.at > deletions[-1].at:
             return
     for entry in list_namesakes(deletions[-1], deletions):
-        found = facts.live[entry.place]
-        if is_server_error(found):
-            raise KubectlError(f"Cannot read {entry.place.display_name}: {found.error}")
+        live = facts.live[entry.place]
+        if is_server_error(live):
+            raise KubectlError(f"Cannot read {entry.place.display_name}: {live.error}")
 
 
 def _index_records(records: Sequence[DeletionRecord]) -> dict[str, list[DeletionRecord]]:
@@ -147,7 +144,7 @@ def _index_disks(disks: Sequence[Disk]) -> dict[str, list[Disk]]:
 
 
 def _match_names(
-    history: History, records: Sequence[DeletionRecord], wanted: HistoryFilter
+    history: History, records: Sequence[DeletionRecord], history_filter: HistoryFilter
 ) -> dict[str, list[HistoryEntry]]:
     """Returns the entries that each of the filter's names matches, the oldest first.
 
@@ -165,13 +162,13 @@ def _match_names(
         namespaces.update(record.namespaces)
     by_name = EntriesByName(oldest_first)
     entries = {}
-    for name in wanted.names:
-        qualified = wanted.qualify(name)
+    for name in history_filter.names:
+        qualified = history_filter.qualify(name)
         if qualified in by_object or qualified in targets:
             entries[name] = by_object.get(qualified, [])
         else:
             matching = filter(
-                wanted._replace(names=[name]).matches_entry, by_name.list_candidates(name)
+                history_filter._replace(names=[name]).matches_entry, by_name.list_candidates(name)
             )
             # A chart often gives its ClusterRole the name of its namespace.
             entries[name] = [
@@ -180,17 +177,21 @@ def _match_names(
     return entries
 
 
+class RequestedDeletions(NamedTuple):
+    widened_history: History
+    by_request_name: dict[str, HistoryEntry]
+
+
 def find_deletions_of_requests(
     cluster: KubectlClient,
     reader: HistoryReader,
     history: History,
     records: Sequence[DeletionRecord],
     names: Sequence[str],
-) -> tuple[History, dict[str, HistoryEntry]]:
+) -> RequestedDeletions:
     """Finds the deletions that change requests with these names allowed, if they have no record.
 
-    The operator writes no record if the requester deletes before it has seen the approval. Also
-    returns the history, widened to those deletions.
+    The operator writes no record if the requester deletes before it has seen the approval.
     """
     approved = {}
     for name in set(names).difference(record.name for record in records):
@@ -206,4 +207,4 @@ def find_deletions_of_requests(
         ]
         if attempts:
             approved[name] = max(attempts, key=lambda entry: entry.at)
-    return history, approved
+    return RequestedDeletions(history, approved)

@@ -103,7 +103,7 @@ def decide_name(
             return deletion
         # 2.
         is_outdated = _is_outdated(facts, name, deletion, created=created)
-        if not (is_outdated or _is_one_record(facts, deletion)):
+        if not (is_outdated or _is_covered_by_one_record(facts, deletion)):
             return _require_one_namespace(name, deletion)
     # 3.
     records = facts.related.get(qualified, ())
@@ -161,7 +161,7 @@ def _find_latest_deletion(facts: NameFacts, name: str) -> DeletionInHistory | No
     records = []
     if _has_several_kinds(causes):
         records = find_approved_deletions(facts.records, causes)
-    elif last.place.qualified_resource == "namespaces":
+    elif last.place.is_namespace:
         roots = _group_roots(facts.cascades).get(last.namespace_uid or last.uid, ())
         causes = list_deleted_just_before(last, roots)
     is_gone = not isinstance(facts.live[last.place], Present)
@@ -197,7 +197,7 @@ def _is_ordinary_change(facts: NameFacts, deletion: DeletionInHistory) -> bool:
     return not any(entry.always for entry in facts.cascades.expand(deletion.causes))
 
 
-def _is_one_record(facts: NameFacts, deletion: DeletionInHistory) -> bool:
+def _is_covered_by_one_record(facts: NameFacts, deletion: DeletionInHistory) -> bool:
     """Whether one deletion record covers the whole deletion, so that rule 3 or 4 applies."""
     if _has_several_kinds(deletion.causes):
         return False

@@ -21,59 +21,61 @@ from countersign.features.undo.cli.read.records import DeletionRecord
 from countersign.features.undo.history.entry import DELETE
 
 
-def read_history_for_changes(reader: HistoryReader, wanted: HistoryFilter) -> History:
+def read_history_for_changes(reader: HistoryReader, history_filter: HistoryFilter) -> History:
     """Returns the history that the command `changes` needs for this filter.
 
     Without a name, it leaves out the deletions that only `recordDeletions: Always` has recorded.
     """
-    if wanted.names:
-        return read_history_of_names(reader, wanted)
-    return reader.read(_build_scope_of_filter(wanted)._replace(is_ordinary=True))
+    if history_filter.names:
+        return read_history_of_names(reader, history_filter)
+    return reader.read(_build_scope_of_filter(history_filter)._replace(is_ordinary=True))
 
 
 def read_history_for_undo(
-    reader: HistoryReader, wanted: HistoryFilter, records: Sequence[DeletionRecord]
+    reader: HistoryReader, history_filter: HistoryFilter, records: Sequence[DeletionRecord]
 ) -> History:
     """Returns all entries of the namespaces that the filter concerns, also those before `--since`.
 
     A plan also depends on what happened earlier, such as the deletion of a Secret that it needs.
     """
-    if wanted.names:
-        history = read_history_of_names(reader, wanted, records)
-        named = filter(wanted.matches_entry, history.list_entries(history.scope))
+    if history_filter.names:
+        history = read_history_of_names(reader, history_filter, records)
+        named = filter(history_filter.matches_entry, history.list_entries(history.scope))
         deleted = [entry.place for entry in named if entry.operation == DELETE]
         effects = build_scope_of_effects(place.effective_namespace for place in deleted)
         return reader.widen(history, effects)
-    scope = _build_scope_of_filter(wanted)
-    if wanted.namespace or not wanted.since:
+    scope = _build_scope_of_filter(history_filter)
+    if history_filter.namespace or not history_filter.since:
         return reader.read(scope._replace(since=None))
     recent = reader.read(scope)
     recent.check_readable()
-    matching = filter(wanted.matches_entry, recent.list_entries(scope))
+    matching = filter(history_filter.matches_entry, recent.list_entries(scope))
     history = reader.read(build_scope(entry.place.effective_namespace for entry in matching))
     return history._replace(invalid=history.invalid | recent.invalid)
 
 
 def read_history_of_names(
-    reader: HistoryReader, wanted: HistoryFilter, records: Sequence[DeletionRecord] = ()
+    reader: HistoryReader, history_filter: HistoryFilter, records: Sequence[DeletionRecord] = ()
 ) -> History:
     """Returns a history that covers all that the names match, and named records' namespaces."""
-    if wanted.namespace and any("/" in name or " " in name for name in wanted.names):
-        return reader.read(build_scope([wanted.namespace, CLUSTER_SCOPE]))
-    if wanted.namespace:
-        return reader.read(build_scope([wanted.namespace]))
+    if history_filter.namespace and any(
+        "/" in name or " " in name for name in history_filter.names
+    ):
+        return reader.read(build_scope([history_filter.namespace, CLUSTER_SCOPE]))
+    if history_filter.namespace:
+        return reader.read(build_scope([history_filter.namespace]))
     namespaces: set[str] = set()
-    for name in wanted.names:
+    for name in history_filter.names:
         namespaces |= _guess_namespaces(reader, records, name)
     history = reader.read(build_scope(namespaces))
-    if any(_may_be_kind_and_name(history, records, name) for name in wanted.names):
+    if any(_may_be_kind_and_name(history, records, name) for name in history_filter.names):
         return reader.widen(history, EVERYTHING)
     return history
 
 
-def _build_scope_of_filter(wanted: HistoryFilter) -> HistoryScope:
-    scope = build_scope([wanted.namespace]) if wanted.namespace else EVERYTHING
-    return scope._replace(since=wanted.since)
+def _build_scope_of_filter(history_filter: HistoryFilter) -> HistoryScope:
+    scope = build_scope([history_filter.namespace]) if history_filter.namespace else EVERYTHING
+    return scope._replace(since=history_filter.since)
 
 
 def _guess_namespaces(

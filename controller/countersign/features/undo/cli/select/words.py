@@ -19,7 +19,7 @@ class RecordedNames:
     def __init__(self, cluster: KubectlClient, namespace: str = "") -> None:
         self._cluster = cluster
         self._namespace = namespace
-        self._known: dict[str, bool] = {}
+        self._cache: dict[str, bool] = {}
 
     def are_two_names(self, first: str, second: str) -> bool:
         """Whether `first` is a recorded name, and `first second` is not. Raises KubectlError."""
@@ -30,8 +30,10 @@ class RecordedNames:
         return HistoryReader(self._cluster)
 
     def _is_recorded(self, name: str) -> bool:
-        if name not in self._known:
-            wanted = HistoryFilter(namespace=self._namespace, names=[name])
-            history = read_history_of_names(self._reader, wanted)
-            self._known[name] = any(map(wanted.matches_entry, history.list_entries(history.scope)))
-        return self._known[name]
+        if name not in self._cache:
+            history_filter = HistoryFilter(namespace=self._namespace, names=[name])
+            history = read_history_of_names(self._reader, history_filter)
+            self._cache[name] = any(
+                map(history_filter.matches_entry, history.list_entries(history.scope))
+            )
+        return self._cache[name]
