@@ -79,8 +79,9 @@ def choose_accidents(groups: Iterable[Sequence[Roots]], limit: int) -> list[Root
     """
     newest_first = sorted(groups, key=lambda group: group[0][0].at, reverse=True)
     older = newest_first[limit // 2 :]
-    older.sort(key=lambda group: not any(map(_is_major, chain(*group))))
-    return list(chain(*[*newest_first[: limit // 2], *older][:limit]))
+    older.sort(key=lambda group: any(_is_major(root) for root in chain(*group)), reverse=True)
+    ranked = newest_first[: limit // 2] + older
+    return list(chain.from_iterable(ranked[:limit]))
 
 
 def _is_major(root: HistoryEntry) -> bool:

@@ -35,18 +35,19 @@ def fold_accidents(context: Context, search: FoundAccidents) -> list[Accident]:
     """Returns the accidents, with outside objects moved into the accident that restores them."""
     outside = [roots for roots in search.accidents if _is_outside(roots[0])]
     inside = [roots for roots in search.accidents if not _is_outside(roots[0])]
-    not_joined = {root for roots in outside for root in roots}
+    not_joined = set(chain.from_iterable(outside))
     planned = _find_planned_deletions(context, search, _select_near(inside, not_joined))
     accidents = []
     for roots in inside:
-        in_plan = planned.get(roots[0], ())
-        joined = {
-            entry for entry in in_plan if entry in not_joined and _was_deleted_with(entry, roots)
-        }
+        in_plan = [entry for entry in planned.get(roots[0], ()) if entry in not_joined]
+        joined = {entry for entry in in_plan if _was_deleted_with(entry, roots)}
         not_joined -= joined
         accidents.append(Accident(roots, list(joined)))
-    rest = ([root for root in roots if root in not_joined] for roots in outside)
-    return [*accidents, *map(Accident, filter(None, rest))]
+    for roots in outside:
+        remaining = [root for root in roots if root in not_joined]
+        if remaining:
+            accidents.append(Accident(remaining))
+    return accidents
 
 
 def _is_outside(root: HistoryEntry) -> bool:
@@ -59,11 +60,8 @@ def _was_deleted_with(entry: HistoryEntry, roots: Sequence[HistoryEntry]) -> boo
 
     Nobody knows who has deleted a webhook configuration, so any requester may have.
     """
-    by_same_user = [
-        root
-        for root in roots
-        if not root.is_by_kubernetes and entry.username in (root.username, UNKNOWN_USER)
-    ]
+    requested = [root for root in roots if not root.is_by_kubernetes]
+    by_same_user = [root for root in requested if entry.username in (root.username, UNKNOWN_USER)]
     return is_near_any(entry.at, sorted(root.at for root in by_same_user))
 
 
@@ -76,13 +74,11 @@ def _select_near(
         times[entry.username].append(entry.at)
 
     def is_near(root: HistoryEntry) -> bool:
+        if root.is_by_kubernetes:
+            return False
         return any(is_near_any(root.at, times[user]) for user in (root.username, UNKNOWN_USER))
 
-    return [
-        roots
-        for roots in accidents
-        if any(not root.is_by_kubernetes and is_near(root) for root in roots)
-    ]
+    return [roots for roots in accidents if any(is_near(root) for root in roots)]
 
 
 def _find_planned_deletions(
@@ -100,15 +96,14 @@ def _find_planned_deletions(
     # The planner would read the whole history to find a CRD's objects. The part that was read has
     # them already, so it is declared complete.
     history = search.history._replace(scope=EVERYTHING)
-    index = OutsideIndex(context.reader, history, search.cascades)
+    cascades = search.cascades
+    index = OutsideIndex(context.reader, history, cascades)
     with suppress(CountersignError):
         outside = [roots for roots in search.accidents if _is_outside(roots[0])]
-        index.read_ahead(search.cascades.expand(chain(*accidents, *outside)))
+        index.read_ahead(cascades.expand(chain(*accidents, *outside)))
     planned = {}
     for roots in accidents:
-        selection = Selection(
-            SelectionKind.CHANGES, history, causes=roots, cascades=search.cascades
-        )
+        selection = Selection(SelectionKind.CHANGES, history, causes=roots, cascades=cascades)
         with suppress(CountersignError):
             steps = join_objects(context, selection, index).steps
             planned[roots[0]] = {change.entry for step in steps for change in step.deletions}

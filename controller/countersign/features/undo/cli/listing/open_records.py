@@ -6,6 +6,7 @@ the other objects return. So this module checks which entries `undo` has marked 
 """
 
 from collections.abc import Mapping, Sequence
+from itertools import chain
 from typing import NamedTuple
 
 from countersign.cli.cluster.kubectl import KubectlClient, KubectlError
@@ -85,7 +86,7 @@ def list_open_records(
         may_have_disk = record.has_released_volume(retained) or (volume_names and volumes.error)
         if _has_undo_begun(search.history, record, listed.target) and not may_have_disk:
             unmarked[record.name] = _list_unmarked(search.history, listed, latest_uids)
-    copies = {entry: [entry] for entries in unmarked.values() for entry in entries}
+    copies = {entry: [entry] for entry in chain.from_iterable(unmarked.values())}
     unrestored = set(select_unrestored(reader, search.history, copies))
     open_records = []
     for listed in described:
@@ -114,8 +115,14 @@ def _build_open_record(
     # The record of a custom resource also lists the PVCs that its operator may leave alone.
     if record.is_undone or is_custom_resource_group(record.target.group):
         shown = [volume for volume in shown if not is_bound(volumes.by_name.get(volume.name))]
-    deletions = [*entries, *effects]
-    return OpenRecord(record, target, deletions, shown, is_partly_restored=False, unknown=unknown)
+    return OpenRecord(
+        record=record,
+        target=target,
+        deletions=[*entries, *effects],
+        volumes=shown,
+        is_partly_restored=False,
+        unknown=unknown,
+    )
 
 
 def _has_undo_begun(history: History, record: DeletionRecord, target: HistoryEntry | None) -> bool:
@@ -136,6 +143,8 @@ def _list_unmarked(
         key = entry.place.key
         if key in restored or entry.lost or is_housekeeping(entry) or not is_open(history, entry):
             continue
-        if listed.record.target.key not in restored or latest_uids.get(key, entry.uid) == entry.uid:
+        is_target_back = listed.record.target.key in restored
+        is_deleted_again = latest_uids.get(key, entry.uid) != entry.uid
+        if not (is_target_back and is_deleted_again):
             copies[key] = entry
     return list(copies.values())

@@ -21,7 +21,7 @@ from countersign.features.undo.cli.read.cascades import is_by_controller
 from countersign.features.undo.cli.read.claims import may_use_claim
 from countersign.features.undo.cli.read.history_reader import HistoryReader
 from countersign.features.undo.cli.read.presence import Absent
-from countersign.features.undo.cli.read.records import DeletionRecord, RecordKind
+from countersign.features.undo.cli.read.records import DeletionRecord, RecordedVolume, RecordKind
 from countersign.features.undo.history.cascades import LONGEST_PRUNE
 from countersign.features.undo.history.entry import HistoryEntry
 from countersign.features.undo.history.kinds import is_custom_resource_group
@@ -40,24 +40,12 @@ def fold_reactions(
     volumes: Mapping[str, JsonObject],
 ) -> AccidentsAndRecords:
     """Moves reactions from the accidents to the records. `records` has the newest first."""
-    released: defaultdict[str, list[DeletionRecord]] = defaultdict(list)
     approved: defaultdict[str, dict[HistoryEntry, str]] = defaultdict(dict)
     for listed in records:
         record = listed.record
-        if record.kind is RecordKind.RELEASED:
-            released[record.target.namespace].append(record)
-        elif listed.target and record.target.namespace:
+        if record.kind is not RecordKind.RELEASED and listed.target and record.target.namespace:
             approved[record.target.namespace][listed.target] = record.name
-    all_roots = set(search.cascades.roots)
-    record_by_uid = {}  # For the UID of an object, the name of the newest record that restores it.
-    for listed in reversed(records):
-        if listed.record.scope:
-            disks = [disk for name in listed.record.namespaces for disk in released[name]]
-            for uid in _list_claims(reader, search, listed, disks, volumes):
-                entry = search.cascades.deletions.get(uid)
-                if entry is None or (entry in all_roots and _may_be_reaction(entry, listed.record)):
-                    record_by_uid[uid] = listed.record.name
-            record_by_uid.update((entry.uid, listed.record.name) for entry in listed.deletions)
+    record_by_uid = _map_uids_to_records(reader, search, records, volumes)
     reactions: defaultdict[str, list[HistoryEntry]] = defaultdict(list)
     accidents = []
     for roots in search.accidents:
@@ -66,10 +54,34 @@ def fold_reactions(
             reactions[name].append(root)
         if unmatched := [root for root in roots if root not in record_by_root]:
             accidents.append(unmatched)
-    return AccidentsAndRecords(
-        search._replace(accidents=accidents),
-        _add_to_records(search, records, reactions, record_by_uid),
-    )
+    extended = _add_to_records(search, records, reactions, record_by_uid)
+    return AccidentsAndRecords(search._replace(accidents=accidents), extended)
+
+
+def _map_uids_to_records(
+    reader: HistoryReader,
+    search: FoundAccidents,
+    records: Sequence[OpenRecord],
+    volumes: Mapping[str, JsonObject],
+) -> dict[str, str]:
+    """Maps the UID of an object to the name of the newest approved record that restores it."""
+    released: defaultdict[str, list[DeletionRecord]] = defaultdict(list)
+    for listed in records:
+        if listed.record.kind is RecordKind.RELEASED:
+            released[listed.record.target.namespace].append(listed.record)
+    all_roots = set(search.cascades.roots)
+    record_by_uid = {}
+    for listed in reversed(records):
+        if listed.record.scope:
+            disks = []
+            for namespace in listed.record.namespaces:
+                disks += released[namespace]
+            for uid in _list_claims(reader, search, listed, disks, volumes):
+                entry = search.cascades.deletions.get(uid)
+                if entry is None or (entry in all_roots and _may_be_reaction(entry, listed.record)):
+                    record_by_uid[uid] = listed.record.name
+            record_by_uid.update((entry.uid, listed.record.name) for entry in listed.deletions)
+    return record_by_uid
 
 
 def _list_claims(
@@ -110,13 +122,11 @@ def _match_reactions(
     record_by_root = {}
     last_event = {target: target.at for target in approved}
     for root in reversed(roots):
-        candidates = [
-            target
-            for target in last_event
-            if target.at <= root.at <= last_event[target] + LONGEST_PRUNE
-            and root.username != target.username
-            and _may_follow(root, target)
-        ]
+        candidates = []
+        for target, last_at in last_event.items():
+            is_soon_after = target.at <= root.at <= last_at + LONGEST_PRUNE
+            if is_soon_after and root.username != target.username and _may_follow(root, target):
+                candidates.append(target)
         if root.uid in record_by_uid:
             record_by_root[root] = record_by_uid[root.uid]
         elif candidates:
@@ -157,20 +167,19 @@ def _add_to_records(
     restored_by = dict(record_by_uid)
     for name, roots in reactions.items():
         restored_by.update((entry.uid, name) for entry in search.cascades.expand(roots))
-    disks: defaultdict[str, list[DeletionRecord]] = defaultdict(list)
+    released: defaultdict[str, list[RecordedVolume]] = defaultdict(list)
     with_rows = []
     for listed in records:
         record = listed.record
         if record.kind is RecordKind.RELEASED and record.target_uid in restored_by:
-            disks[restored_by[record.target_uid]].append(record)
+            released[restored_by[record.target_uid]] += record.volumes
         else:
             with_rows.append(listed)
     extended = []
     for listed in with_rows:
         name = listed.record.name
         roots = sorted(reactions.get(name, ()), key=lambda root: root.at)
-        volumes = {volume.name: volume for disk in disks[name] for volume in disk.volumes}
-        volumes.update((volume.name, volume) for volume in listed.volumes)
+        volumes = {volume.name: volume for volume in (*released[name], *listed.volumes)}
         extended.append(
             listed._replace(
                 deletions=[*listed.deletions, *search.cascades.expand(roots)],

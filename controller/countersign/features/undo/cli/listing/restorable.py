@@ -48,6 +48,7 @@ from countersign.features.undo.cli.read.history_reader import HistoryReader, Tol
 from countersign.features.undo.cli.read.presence import is_server_error
 from countersign.features.undo.cli.read.records import (
     DeletionRecord,
+    RecordedVolume,
     RecordKind,
     list_deletion_records,
 )
@@ -93,10 +94,12 @@ def print_restorable_deletions(
     executed, failed = try_selecting_executed(cluster, reader, history, records)
     restorable = list_open_records(reader, search, executed, volumes, failed)
     search, restorable = fold_reactions(reader, search, restorable, volumes.by_name)
-    context = Context(cluster, terminal, UndoOptions(), now, reader, records)
+    context = Context(cluster, terminal, UndoOptions(), now=now, reader=reader, records=records)
     accidents = fold_accidents(context, search)
     # Read what each name that a command might have would mean to `undo`.
-    names = {name for accident in accidents for name in _group_by_name(accident.roots)}
+    names: set[str] = set()
+    for accident in accidents:
+        names.update(_group_by_name(accident.roots))
     for listed in restorable:
         names.update((listed.record.display_name, *listed.record.namespaces))
     facts = read_name_facts(
@@ -142,9 +145,12 @@ def _add_records(
     covered: set[str] = set()
     for row in accidents:
         row_disks = [disks[entry.uid] for entry in row.deletions if entry.uid in disks]
-        covered.update(record.name for record in row_disks)
-        released = [volume for record in row_disks for volume in record.volumes]
-        until = min([row.until, *(record.until for record in row_disks)])
+        released: list[RecordedVolume] = []
+        until = row.until
+        for record in row_disks:
+            covered.add(record.name)
+            released += record.volumes
+            until = min(until, record.until)
         rows.append(row._replace(volumes=released, until=until))
     uncovered = [listed for listed in records if listed.record.name not in covered]
     record_rows = _build_record_rows(facts, history, uncovered, volumes)
@@ -265,9 +271,8 @@ def _format_arguments(facts: NameFacts, roots: Sequence[HistoryEntry]) -> str:
     """Returns the arguments with which `undo` selects an accident. `roots` are latest first."""
     groups = _group_by_name(roots)
     if len(groups) > 1:
-        return shlex.join(
-            _find_name(facts, group) or group[0].name for _, group in sorted(groups.items())
-        )
+        names = [_find_name(facts, group) or group[0].name for _, group in sorted(groups.items())]
+        return shlex.join(names)
     last = roots[0]
     is_named = _means_deletions(facts, decide_name(facts, _name_object(last.place)), roots)
     name = shlex.quote(_name_object(last.place))
@@ -332,9 +337,8 @@ def _format_record_arguments(facts: NameFacts, history: History, listed: OpenRec
             if _has_later_deletions(history, listed.target, listed.deletions):
                 return shlex.join(root.name for root in roots)
             return format_all_deletions_flags(roots)
-    return shlex.quote(
-        record.display_name if _means_record(facts, meaning, record) else record.name
-    )
+    name = record.display_name if _means_record(facts, meaning, record) else record.name
+    return shlex.quote(name)
 
 
 def _has_later_deletions(

@@ -5,7 +5,7 @@ a candidate is *open*, with something left to restore, shows only in the whole h
 namespaces, and in the live objects. So candidates are checked in batches until the list is full.
 """
 
-from collections.abc import Sequence
+from collections.abc import Iterable, Sequence
 from itertools import chain
 from typing import NamedTuple
 
@@ -55,28 +55,27 @@ def find_accidents(
     unread = group_into_accidents(find_open_cascades(history, recorded, records))
     batch_size = limit
     while True:
-        batch = list(chain(*choose_accidents(group_across_namespaces(unread), batch_size)))
+        batch = choose_accidents(group_across_namespaces(unread), batch_size)
         if recorded.deletions:
-            history = reader.widen(
-                history, join_scopes(base, _build_scope_of_cascades(recorded, batch))
-            )
-        unread = [
-            roots
-            for roots in unread
-            if not history.scope.covers(_build_scope_of_cascades(recorded, roots))
-        ]
+            scope = _find_scope(recorded, chain.from_iterable(batch))
+            history = reader.widen(history, join_scopes(base, scope))
+        is_read = history.scope.covers
+        unread = [roots for roots in unread if not is_read(_find_scope(recorded, roots))]
         cascades = read_cascades(reader, history, history.scope)
         accidents = group_into_accidents(list_open_roots(reader, history, cascades, records))
         shown = choose_accidents(group_across_namespaces([*accidents, *unread]), limit)
-        if {roots[0] for roots in unread}.isdisjoint(roots[0] for roots in shown):
+        are_all_checked = {roots[0] for roots in unread}.isdisjoint(roots[0] for roots in shown)
+        if are_all_checked:
             has_more = len(accidents) + len(unread) > len(shown)
-            return FoundAccidents(history, cascades, shown, has_more, recorded)
+            return FoundAccidents(
+                history, cascades, accidents=shown, has_more=has_more, always_recorded=recorded
+            )
         # Each round checks the earlier ones' deletions again. So the next takes as many candidates
         # as would fill the list, if the same share of them is open.
         batch_size *= max(3, limit // max(len(accidents), 1))
 
 
-def _build_scope_of_cascades(cascades: Cascades, roots: Sequence[HistoryEntry]) -> HistoryScope:
+def _find_scope(cascades: Cascades, roots: Iterable[HistoryEntry]) -> HistoryScope:
     return build_scope(entry.place.effective_namespace for entry in cascades.expand(roots))
 
 
@@ -88,8 +87,10 @@ def _choose_base_scope(recorded: Cascades, records: Sequence[DeletionRecord]) ->
     """
     scope = build_scope_of_records(records)
     if recorded.deletions:
-        namespaces = [namespace for record in records for namespace in record.namespaces]
-        return join_scopes(scope, build_scope([CLUSTER_SCOPE, *namespaces]))
+        namespaces = [CLUSTER_SCOPE]
+        for record in records:
+            namespaces += record.namespaces
+        return join_scopes(scope, build_scope(namespaces))
     if scope.since:
         return scope._replace(since=scope.since - LONGEST_PRUNE)
     return scope

@@ -21,11 +21,12 @@ def add_states(
     reader: TolerantHistoryReader, history: History, rows: Sequence[DeletionRow]
 ) -> list[DeletionRow]:
     """Returns the rows with `is_terminating` and `unknown` set. Reads all their objects at once."""
-    places = [entry.place for row in rows for entry in _list_outermost(row.deletions)]
+    places = []
+    for row in rows:
+        places += [entry.place for entry in _list_outermost(row.deletions)]
     live = try_reading_live_objects(reader.cluster, places)
-    terminating_uids = {
-        get_uid(document) for document in select_present(live).values() if is_terminating(document)
-    }
+    documents = select_present(live).values()
+    terminating_uids = {get_uid(document) for document in documents if is_terminating(document)}
     marked = []
     for row in rows:
         unknown = row.unknown or _find_unreadable(history, row, live)
@@ -52,11 +53,8 @@ def _find_unreadable(history: History, row: DeletionRow, live: LiveObjects) -> U
     unknown = None
     for entry in _list_outermost(row.deletions):
         presence = live[entry.place]
-        if (
-            isinstance(presence, Unreadable)
-            and is_open(history, entry)
-            and not is_housekeeping(entry)
-        ):
+        is_left_to_restore = is_open(history, entry) and not is_housekeeping(entry)
+        if isinstance(presence, Unreadable) and is_left_to_restore:
             if entry.place.key == row.place.key:
                 return Unknown("", presence.is_denied)
             unknown = unknown or Unknown(entry.place.display_name, presence.is_denied)

@@ -9,6 +9,7 @@ The functions raise KubectlError.
 
 from collections.abc import Callable, Iterable, Sequence
 from datetime import datetime
+from itertools import chain
 
 from countersign.features.undo.cli.listing.accidents import Roots, group_across_namespaces
 from countersign.features.undo.cli.listing.folding import Accident
@@ -41,13 +42,12 @@ def merge_wide_accidents(
     # An accident whose object is unreadable is not merged: somebody who is on call for one
     # namespace needs the command for that one.
     live = try_reading_live_objects(reader.cluster, (root.place for root in unmerged))
-    readable = [
-        unmerged[root].roots for root in unmerged if not isinstance(live[root.place], Unreadable)
-    ]
-    groups = list(filter(_is_wide, group_across_namespaces(readable)))
+    readable = [root for root in unmerged if not isinstance(live[root.place], Unreadable)]
+    series = group_across_namespaces([unmerged[root].roots for root in readable])
+    groups = [group for group in series if _is_wide(group)]
     if not groups:
         return list(accidents)
-    scope = HistoryScope(since=min(map(_find_start, groups)), is_ordinary=True)
+    scope = HistoryScope(since=min(_find_start(group) for group in groups), is_ordinary=True)
     entries = [*reader.read(scope).list_entries(scope), *search.always_recorded.deletions.values()]
     merged = []
     for group in groups:
@@ -55,14 +55,18 @@ def merge_wide_accidents(
         user = group[0][0].username
         since = _find_start(group)
         arguments = ["--by", user, "--since", render_time(since)]
-        selected = filter(HistoryFilter(user, since).matches_entry, entries)
-        has_reactions = any(root.username != user for roots in group for root in roots)
+        selected = filter(HistoryFilter(by=user, since=since).matches_entry, entries)
+        has_reactions = any(root.username != user for root in chain.from_iterable(group))
         if has_reactions or _would_undo_more(reader, search, parts, selected):
             parts = [part for part in parts if find_name(part.roots)]
             arguments = sorted(find_name(part.roots) for part in parts)
         if _is_wide(part.roots for part in parts):
-            roots = [root for part in parts for root in unmerged.pop(part.roots[0]).roots]
-            joined = [entry for part in parts for entry in part.joined]
+            roots: list[HistoryEntry] = []
+            joined: list[HistoryEntry] = []
+            for part in parts:
+                del unmerged[part.roots[0]]
+                roots += part.roots
+                joined += part.joined
             merged.append(Accident(roots, joined, arguments))
     return [*merged, *unmerged.values()]
 
@@ -71,9 +75,11 @@ def describe_namespaces(roots: Roots) -> str:
     """Returns a text such as "2 deleted namespaces and 3 other namespaces (a, b, c and 2 more)"."""
     deleted = {root.place.name for root in roots if root.place.is_namespace}
     others = {root.place.namespace for root in roots} - deleted - {""}
-    nouns = {"deleted namespace": deleted, "other namespace" if deleted else "namespace": others}
-    counts = " and ".join(format_count(len(names), noun) for noun, names in nouns.items() if names)
-    return f"{counts} ({format_truncated_list([*sorted(deleted), *sorted(others)], 3)})"
+    counts = [format_count(len(deleted), "deleted namespace")] if deleted else []
+    if others:
+        counts.append(format_count(len(others), "other namespace" if deleted else "namespace"))
+    names = format_truncated_list(sorted(deleted) + sorted(others), 3)
+    return f"{' and '.join(counts)} ({names})"
 
 
 def _is_wide(group: Iterable[Roots]) -> bool:
@@ -93,9 +99,10 @@ def _would_undo_more(
 ) -> bool:
     """Whether undoing the `selected` entries may touch anything but the accident's `parts`."""
     history = search.history
-    in_accident = set(
-        search.cascades.expand(root for part in parts for root in (*part.roots, *part.joined))
-    )
+    roots = []
+    for part in parts:
+        roots += [*part.roots, *part.joined]
+    in_accident = set(search.cascades.expand(roots))
     others = [entry for entry in selected if entry not in in_accident and not entry.undo_run]
     others += [entry for entry in search.cascades.expand(others) if entry not in in_accident]
     for entry in dict.fromkeys(others):
@@ -110,4 +117,5 @@ def _would_undo_more(
                 return True
     # The command would fail if an object that an earlier run has restored is gone again.
     restored = {entry.place for entry in others if entry.name in history.undone}
-    return not all(map(is_alive, try_reading_live_objects(reader.cluster, restored).values()))
+    live = try_reading_live_objects(reader.cluster, restored)
+    return not all(is_alive(presence) for presence in live.values())

@@ -105,9 +105,10 @@ def suggest_matching_filters(reader: HistoryReader, history: History, namespace:
         if entry.is_original_request:
             flags = f"--by {entry.author} -n {entry.place.effective_namespace}"
             counts[flags.removesuffix(" -n ")] += 1
-    if hints := ", ".join(f"{flags} ({count})" for flags, count in counts.most_common(_MAX_LISTED)):
+    if counts:
+        top = ", ".join(f"{flags} ({count})" for flags, count in counts.most_common(_MAX_LISTED))
         return (
-            f"No recorded change matches. Try one of these selections (number of changes): {hints}."
+            f"No recorded change matches. Try one of these selections (number of changes): {top}."
         )
     if namespace:
         return (

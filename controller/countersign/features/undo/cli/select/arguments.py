@@ -8,7 +8,6 @@ The arguments have one of three forms:
 """
 
 from collections.abc import Mapping, Sequence
-from itertools import chain
 from typing import assert_never
 
 from countersign.features.undo.cli.context import Context
@@ -86,12 +85,9 @@ def add_possible_causes(
             f"Most of what people delete in namespace {min(unrecorded)} is never recorded. "
             "Restore it from your own manifests or backups."
         )
-    lines = [
-        str(error),
-        explain_unknown_name(context, history_filter),
-        *mention_gaps(context, history_filter),
-    ]
-    return UnknownNameError("\n".join(filter(None, lines)))
+    lines = [str(error), explain_unknown_name(context, history_filter)]
+    lines += mention_gaps(context, history_filter)
+    return UnknownNameError("\n".join(line for line in lines if line))
 
 
 def _select_by_filter(
@@ -112,10 +108,10 @@ def _select_by_filter(
         else:
             other_names.append(name)
     if other_names and always_recorded and not (history_filter.by or history_filter.since):
-        deletions = _find_deletions_of_objects(
-            context, history, history_filter._replace(names=other_names)
-        )
-        causes += chain.from_iterable(deletions.values())
+        other_filter = history_filter._replace(names=other_names)
+        deletions = _find_deletions_of_objects(context, history, other_filter)
+        for entries in deletions.values():
+            causes += entries
         other_names = [name for name in other_names if name not in deletions]
     if not causes:
         return select_changes(context, history, history_filter)
@@ -154,9 +150,8 @@ def _read_facts(
     cluster = context.cluster
     named = list_records_named(context.records, history_filter.qualify(history_filter.names[0]))
     cascades = Cascades(())
-    if history.has_always_recorded(history.scope) or any(
-        record.target.namespace for record in named
-    ):
+    has_namespaced_target = any(record.target.namespace for record in named)
+    if history.has_always_recorded(history.scope) or has_namespaced_target:
         cascades = read_cascades(context.reader, history, history.scope)
     executed, failed = try_selecting_executed(cluster, context.reader, history, named)
     facts = read_name_facts(
@@ -199,11 +194,15 @@ def _select_by_name(
                 notes=describe_choice(namesakes, causes),
             )
         case RetainedDisks(choices):
-            disks = list(map(choose, choices))
-            claims = [claim for disk in disks for claim in disk.record.unpack_claims()]
+            disks = [choose(candidates) for candidates in choices]
+            claims = []
+            for disk in disks:
+                claims += disk.record.unpack_claims()
             notes = describe_other_disks(facts.records, retained, name, disks)
             records = [disk.record for disk in disks]
-            return Selection(SelectionKind.DISKS, history, claims, records, notes=notes)
+            return Selection(
+                SelectionKind.DISKS, history, changes=claims, records=records, notes=notes
+            )
         case DeletionWithRecord(record, older):
             if record.name in facts.failed:
                 facts.failed[record.name].check(record)
@@ -211,9 +210,8 @@ def _select_by_name(
             notes += describe_older_deletions(name, older)
             return Selection(SelectionKind.DELETION, history, records=[record], notes=notes)
         case LatestChange(change):
-            selection = _select_latest_change(
-                context, history, history_filter._replace(names=[change])
-            )
+            change_filter = history_filter._replace(names=[change])
+            selection = _select_latest_change(context, history, change_filter)
             notes = describe_other_disks(facts.records, retained, name, ())
             return selection._replace(notes=notes)
         case UnusableName(explanation):

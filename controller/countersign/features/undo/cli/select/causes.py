@@ -50,7 +50,9 @@ def select_all_deletions(
     matching = filter(history_filter.matches_entry, cascades.deletions.values())
     causes = [entry for entry in matching if not is_housekeeping(entry)]
     records = find_approved_deletions(context.records, causes)
-    selection = Selection(SelectionKind.CHANGES, history, (), records, causes, cascades)
+    selection = Selection(
+        SelectionKind.CHANGES, history, records=records, causes=causes, cascades=cascades
+    )
     return _leave_out_hooks(context, selection, causes)
 
 
@@ -131,13 +133,9 @@ def _find_causes(
     empty unless `recordDeletions: Always` has recorded one of them, or one of their effects.
     """
     causes = []
+    has_by_and_since = history_filter.by and history_filter.since
     for entry in cascades.deletions.values():
-        is_matched = (
-            history_filter.by
-            and history_filter.since
-            and entry.always
-            and history_filter.matches_entry(entry)
-        )
+        is_matched = has_by_and_since and entry.always and history_filter.matches_entry(entry)
         if is_matched or (entry.uid, entry.username) in selected:
             causes.append(entry)
     if not any(entry.always for entry in cascades.expand(causes)):

@@ -63,9 +63,8 @@ def select_changes(context: Context, history: History, history_filter: HistoryFi
     """
     # The name of a deletion record stands for the name of its target.
     targets = {record.name: record.display_name for record in context.records}
-    history_filter = history_filter._replace(
-        names=[targets.get(name, name) for name in history_filter.names]
-    )
+    names = [targets.get(name, name) for name in history_filter.names]
+    history_filter = history_filter._replace(names=names)
     evidence = history.list_ordinary_entries(history.scope._replace(since=history_filter.since))
     matching = match_entries(context.reader.store, history, history_filter, evidence)
     entries = [entry for entry in matching if _is_meant(history_filter, entry)]
@@ -90,16 +89,14 @@ def select_changes(context: Context, history: History, history_filter: HistoryFi
 
 def _is_meant(history_filter: HistoryFilter, entry: HistoryEntry) -> bool:
     """Whether the user means an entry that the filter matches."""
+    names = history_filter.names
     # A write by `undo` is nobody's new work, so only the name of its entry or its run selects it.
     if entry.undo_run:
-        return any(
-            name == entry.undo_run or is_name_of_entry(name, entry) for name in history_filter.names
-        )
-    # Any filter selects an agent's change. A person's needs a NAME or `--by`, and one by a
-    # built-in controller needs a NAME.
-    return bool(
-        history_filter.names or (not entry.is_by_kubernetes and (history_filter.by or entry.agents))
-    )
+        return any(name == entry.undo_run or is_name_of_entry(name, entry) for name in names)
+    if entry.is_by_kubernetes:
+        return bool(names)
+    # Any filter selects an agent's change. A person's needs a NAME or `--by`.
+    return bool(entry.agents or names or history_filter.by)
 
 
 def _deselect_owner_updates_by_undo(
@@ -116,10 +113,9 @@ def _deselect_owner_updates_by_undo(
     for change in changes:
         paths = [field["path"][:2] for field in get_list(change.body, "fields")]
         is_link = bool(paths) and all(path == ["metadata", "ownerReferences"] for path in paths)
-        is_by_undo = is_link and (change.entry.uid, change.entry.username) in restored
-        result.append(
-            change._replace(selected=False) if is_by_undo and not change.entry.undo_run else change
-        )
+        is_by_restorer = (change.entry.uid, change.entry.username) in restored
+        is_link_by_undo = is_link and is_by_restorer and not change.entry.undo_run
+        result.append(change._replace(selected=False) if is_link_by_undo else change)
     return result
 
 
@@ -144,11 +140,8 @@ def _keep_latest_of_each_name(
     live = try_reading_live_objects(context.cluster, places)
     meant = set()
     for change in changes:
-        if (
-            change.selected
-            and change.entry.undo_run
-            and change.entry.undo_run in history_filter.names
-        ):
+        undo_run = change.entry.undo_run
+        if change.selected and undo_run and undo_run in history_filter.names:
             meant.add(change.entry.name)
     for group in group_changes_by_object(changes):
         presence = live[group[-1].entry.place]
@@ -157,10 +150,9 @@ def _keep_latest_of_each_name(
             stored = select_changes_persisted_by_api_server(group, get_document(presence))
         selected = [change.entry for change in stored if change.selected]
         for name in history_filter.names:
-            matching = [
-                entry.name for entry in selected if history_filter.matches_name(name, entry)
-            ]
-            meant.update(matching[-1:])
+            matching = [entry for entry in selected if history_filter.matches_name(name, entry)]
+            if matching:
+                meant.add(matching[-1].name)
     return [change._replace(selected=change.entry.name in meant) for change in changes]
 
 

@@ -92,9 +92,8 @@ def _group_by_claim(named: Sequence[DeletionRecord], disks: Sequence[Disk]) -> l
         being_restored = [disk for disk in candidates if disk.record.restoring_into]
         if len(being_restored) == 1:  # The user has chosen already, and repeats the command.
             candidates = being_restored
-        if len(candidates) > 1 or any(
-            disk.record.kind is RecordKind.RELEASED for disk in candidates
-        ):
+        has_own_record = any(disk.record.kind is RecordKind.RELEASED for disk in candidates)
+        if len(candidates) > 1 or has_own_record:
             choices.append(candidates)
     return choices
 
@@ -126,10 +125,8 @@ def _drop_outdated(records: Sequence[DeletionRecord]) -> list[DeletionRecord]:
     for record in records:
         for claim in record.unpack_claims():
             owner = min(get_owner_uids(claim.body["object"]), default=record.name)
-            if (
-                last_by_owner.setdefault(owner, record.approved) - record.approved
-                <= _LONGEST_DELETION
-            ):
+            last_deleted_at = last_by_owner.setdefault(owner, record.approved)
+            if last_deleted_at - record.approved <= _LONGEST_DELETION:
                 current.append(record)
     return current
 

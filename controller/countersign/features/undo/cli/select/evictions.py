@@ -88,20 +88,16 @@ def _list_filtered_periods(
     lifetimes = [entry.until - entry.at for entry in selected]
     since = history_filter.since or context.now - max(lifetimes, default=DEFAULT_KEEP_DELETED)
     # `--by` may give an agent's username, but the times are stored under the agent's name.
-    users = {history_filter.by, *(entry.author for entry in selected if not entry.is_by_kubernetes)}
-    for user in users:
+    authors = {entry.author for entry in selected if not entry.is_by_kubernetes}
+    for user in authors | {history_filter.by}:
         if history_filter.namespace:
             yield _Period(BY_NAMESPACE, history_filter.namespace, user, since)
         else:
             yield _Period(DELETIONS, "", user, since)
             yield _Period(UPDATES, "", user, since)
     if (history_filter.by or context.options.all_deletions) and history_filter.since:
-        yield _Period(
-            ALWAYS,
-            history_filter.namespace or ANY_NAMESPACE,
-            history_filter.by,
-            history_filter.since,
-        )
+        namespace = history_filter.namespace or ANY_NAMESPACE
+        yield _Period(ALWAYS, namespace, history_filter.by, history_filter.since)
 
 
 def _list_cascade_periods(

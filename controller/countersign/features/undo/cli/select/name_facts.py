@@ -167,9 +167,8 @@ def _match_names(
         if qualified in by_object or qualified in targets:
             entries[name] = by_object.get(qualified, [])
         else:
-            matching = filter(
-                history_filter._replace(names=[name]).matches_entry, by_name.list_candidates(name)
-            )
+            name_filter = history_filter._replace(names=[name])
+            matching = filter(name_filter.matches_entry, by_name.list_candidates(name))
             # A chart often gives its ClusterRole the name of its namespace.
             entries[name] = [
                 entry for entry in matching if not (entry.is_cluster_copy and name in namespaces)

@@ -144,9 +144,8 @@ def decide_one_of_several_names(facts: NameFacts, name: str, *, created: bool = 
         return LatestChange(name)
     if _is_outdated(facts, name, deletion, created=created):
         return LatestChange(name)
-    if any(
-        entry.agents and entry.place != deletion.causes[0].place for entry in facts.entries[name]
-    ):
+    deleted = deletion.causes[0].place
+    if any(entry.agents and entry.place != deleted for entry in facts.entries[name]):
         return LatestChange(name)
     return _require_one_namespace(name, deletion)
 

@@ -58,9 +58,8 @@ def read_history_of_names(
     reader: HistoryReader, history_filter: HistoryFilter, records: Sequence[DeletionRecord] = ()
 ) -> History:
     """Returns a history that covers all that the names match, and named records' namespaces."""
-    if history_filter.namespace and any(
-        "/" in name or " " in name for name in history_filter.names
-    ):
+    may_name_kind = any("/" in name or " " in name for name in history_filter.names)
+    if history_filter.namespace and may_name_kind:
         return reader.read(build_scope([history_filter.namespace, CLUSTER_SCOPE]))
     if history_filter.namespace:
         return reader.read(build_scope([history_filter.namespace]))

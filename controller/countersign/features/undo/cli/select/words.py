@@ -33,7 +33,6 @@ class RecordedNames:
         if name not in self._cache:
             history_filter = HistoryFilter(namespace=self._namespace, names=[name])
             history = read_history_of_names(self._reader, history_filter)
-            self._cache[name] = any(
-                map(history_filter.matches_entry, history.list_entries(history.scope))
-            )
+            entries = history.list_entries(history.scope)
+            self._cache[name] = any(history_filter.matches_entry(entry) for entry in entries)
         return self._cache[name]
