@@ -68,7 +68,7 @@ def _was_deleted_with(entry: HistoryEntry, roots: Sequence[HistoryEntry]) -> boo
 def _select_near(
     accidents: Iterable[Sequence[HistoryEntry]], entries: Iterable[HistoryEntry]
 ) -> list[Sequence[HistoryEntry]]:
-    """Returns the accidents worth planning: those for which any entry passes `_was_deleted_with`."""
+    """Returns the accidents worth planning: those for which an entry passes `_was_deleted_with`."""
     times = defaultdict(list)
     for entry in sorted(entries, key=lambda entry: entry.at):
         times[entry.username].append(entry.at)

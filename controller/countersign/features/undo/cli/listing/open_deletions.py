@@ -3,7 +3,6 @@
 Such a deletion is called *open*. The list that `undo` prints leaves out routine deletions: finished
 hooks, temporary objects such as cert-manager's keys, old Helm revisions, and objects that exist
 again with the same contents. The user can still restore these by name.
-
 The functions raise KubectlError.
 """
 

@@ -160,10 +160,7 @@ def _add_to_records(
     reactions: Mapping[str, Sequence[HistoryEntry]],
     record_by_uid: Mapping[str, str],
 ) -> list[OpenRecord]:
-    """Returns the records, each with its reactions and the released disks that it restores.
-
-    The record of such a disk is left out, so that it gets no row of its own.
-    """
+    """Adds reactions and released disks to the records, and drops those disks' own records."""
     restored_by = dict(record_by_uid)
     for name, roots in reactions.items():
         restored_by.update((entry.uid, name) for entry in search.cascades.expand(roots))

@@ -231,7 +231,7 @@ def _means_deletions(facts: NameFacts, meaning: Meaning, roots: Sequence[History
     match meaning:
         case DeletionInHistory(causes=causes):
             in_row = set(facts.cascades.expand(roots))
-            for cause in causes:  # The name would fail over another row's object.
+            for cause in causes:  # `undo NAME` would fail if another row's object is unreadable.
                 if cause not in in_row and is_server_error(facts.live.get(cause.place)):
                     return False
             return causes[0] in in_row and set(facts.cascades.expand(causes)).issuperset(roots)
@@ -290,10 +290,7 @@ def _build_record_rows(
     records: Sequence[OpenRecord],
     volumes: Mapping[str, JsonObject],
 ) -> list[DeletionRow]:
-    """Returns the rows of the records, which must be given newest first.
-
-    Of several disks with one PVC name, only the newest has that name in its command.
-    """
+    """Returns the records' rows. Of disks with one PVC name, only the newest is listed by it."""
     rows = []
     used_arguments = set()
     for listed in records:

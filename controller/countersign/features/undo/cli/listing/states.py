@@ -1,8 +1,4 @@
-"""Marks rows of `undo`'s list as "still terminating" or "state unknown".
-
-A row's state is unknown if `undo` cannot read one of its objects or copies. Such a row stays in the
-list, although it may need no undo.
-"""
+"""Marks rows of `undo`'s list as "still terminating", or as "state unknown" if a read fails."""
 
 from collections.abc import Sequence
 

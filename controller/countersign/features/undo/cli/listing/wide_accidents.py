@@ -3,7 +3,6 @@
 For example, a prune of 40 namespaces gets one row, whose command has `--by` and `--since`. If those
 flags would also undo other work, such as a later cleanup, or would miss what an operator deleted in
 reaction, the command has names instead. A part that no name selects then keeps its own row.
-
 The functions raise KubectlError.
 """
 
@@ -105,6 +104,7 @@ def _would_undo_more(
     in_accident = set(search.cascades.expand(roots))
     others = [entry for entry in selected if entry not in in_accident and not entry.undo_run]
     others += [entry for entry in search.cascades.expand(others) if entry not in in_accident]
+    # Of the entries not undone, only finished hooks and objects that need no restore are harmless.
     for entry in dict.fromkeys(others):
         if entry.name in history.undone:
             continue

@@ -1,7 +1,5 @@
 """Turns the arguments of `undo` into a Selection. The functions raise CountersignError.
 
-The arguments have one of three forms:
-
 - `undo -n shop --all-deletions --since 1h` selects everybody's deletions (causes.py).
 - `undo shop/db` has a single name, which may mean a deletion, disks or a change (names.py).
 - Anything else, such as `undo --by ci --since 1h` or several names, is a filter (changes.py).
@@ -223,11 +221,9 @@ def _select_by_name(
 def _select_latest_change(
     context: Context, history: History, history_filter: HistoryFilter
 ) -> Selection:
-    """Selects the latest change that the filter's only name matches.
-
-    If a namespace has that name, the user may have meant its contents, and gets advice on those.
-    """
+    """Selects the name's latest change. If the name is a namespace's, advises on its contents."""
     name = history_filter.qualify(history_filter.names[0])
+    # The user may have meant the objects in a namespace of this name.
     contents = describe_contents_of_namespace(history, context.records, name)
     try:
         selection = select_changes(context, history, history_filter)

@@ -132,10 +132,7 @@ def _check_one_namespace(names: Sequence[str], entries: Sequence[HistoryEntry]) 
 def _keep_latest_of_each_name(
     context: Context, history_filter: HistoryFilter, changes: Sequence[RecordedChange]
 ) -> list[RecordedChange]:
-    """Deselects all but the latest stored change of each named object.
-
-    The changes of a named undo run all stay selected.
-    """
+    """Leaves selected each named object's latest stored change, and all of a named undo run."""
     places = (change.entry.place for change in changes)
     live = try_reading_live_objects(context.cluster, places)
     meant = set()

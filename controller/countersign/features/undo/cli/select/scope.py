@@ -22,10 +22,7 @@ from countersign.features.undo.history.entry import DELETE
 
 
 def read_history_for_changes(reader: HistoryReader, history_filter: HistoryFilter) -> History:
-    """Returns the history that the command `changes` needs for this filter.
-
-    Without a name, it leaves out the deletions that only `recordDeletions: Always` has recorded.
-    """
+    """Returns the history for `changes`, with entries of `recordDeletions: Always` only by name."""
     if history_filter.names:
         return read_history_of_names(reader, history_filter)
     return reader.read(_build_scope_of_filter(history_filter)._replace(is_ordinary=True))
@@ -80,10 +77,7 @@ def _build_scope_of_filter(history_filter: HistoryFilter) -> HistoryScope:
 def _guess_namespaces(
     reader: HistoryReader, records: Sequence[DeletionRecord], name: str
 ) -> set[str]:
-    """Returns the namespaces in which the name may have entries.
-
-    A name with a slash is taken as NAMESPACE/NAME. `_may_be_kind_and_name` checks that afterwards.
-    """
+    """Returns the namespaces where the name may have entries. It takes `a/b` as NAMESPACE/NAME."""
     name = re.sub("^[^ /]+ ", "", name)  # Drops the kind from `Secret shop/db`.
     first, slash, _ = name.partition("/")
     if slash:

@@ -1,7 +1,4 @@
-"""Defines the `Selection`: what the user has asked `undo` to restore or revert.
-
-arguments.py builds it. plan/joins.py then adds what comes with it, such as a namespace's contents.
-"""
+"""Defines what the user has asked `undo` to restore. plan/joins.py adds what comes with that."""
 
 from collections.abc import Mapping, Sequence
 from enum import Enum, auto
