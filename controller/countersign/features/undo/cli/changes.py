@@ -1,4 +1,7 @@
-"""`kubectl countersign changes`: lists what agents deleted, updated and created."""
+"""`kubectl countersign changes`: lists what agents deleted, updated and created.
+
+To say whether each change can be undone, the command plans an undo, but does not apply it.
+"""
 
 import shlex
 from collections.abc import Sequence
@@ -112,14 +115,16 @@ _EXAMPLES: Final = """\
 def changes_command(arguments: Sequence[str]) -> int:
     parser = build_command_parser(
         "changes",
-        "List the objects that agents created, changed or deleted, and whether each change can be undone.",
+        "List the objects that agents created, changed or deleted, "
+        "and whether each change can be undone.",
         _EXAMPLES,
     )
     parser.add_argument(
         "names",
         nargs="*",
         metavar="NAME",
-        help="show the diff of this change, or all diffs of an object given as it is printed, as NAMESPACE/NAME or as KIND/NAME",
+        help="show the diff of this change, or all diffs of an object "
+        "given as it is printed, as NAMESPACE/NAME or as KIND/NAME",
     )
     add_history_filter_flags(parser)
     add_output_flag(parser, "the changes")
@@ -189,7 +194,9 @@ def show_changes(
         _print_table(terminal, rows, now, names)
     elif selected:  # The filter matches entries, but the API server never stored them, for example.
         terminal.print_line(
-            "No recorded change matches. Widen the search: use a longer --since, or leave out --by and -n. A recorded change is a write by an agent that Countersign saved for undo."
+            "No recorded change matches. "
+            "Widen the search: use a longer --since, or leave out --by and -n. "
+            "A recorded change is a write by an agent that Countersign saved for undo."
         )
     else:
         terminal.print_line(suggest_matching_filters(reader, history, history_filter.namespace))
@@ -228,7 +235,8 @@ def _warn_of_history_problems(terminal: Terminal, reader: HistoryReader, history
     if not reader.store.is_on:
         terminal.print_line(
             style_yellow(
-                "The history is turned off, so new changes are not recorded and cannot be undone. To turn it on, set the Helm value history.enabled=true."
+                "The history is turned off, so new changes are not recorded and cannot be undone. "
+                "To turn it on, set the Helm value history.enabled=true."
             )
         )
     if write_error := read_history_write_error(reader.cluster):
@@ -255,24 +263,29 @@ def _print_table(
         f"Changes: {len(rows)}. Objects: {len(by_object)}. NAME is each object's latest change."
     )
     terminal.print_line(
-        f"\nTo undo one change: {format_command('undo', 'NAME')}\nTo undo all changes of an agent: {format_command('undo', '--by', 'AGENT', '--since', 'TIME')}"
+        f"\nTo undo one change: {format_command('undo', 'NAME')}\n"
+        "To undo all changes of an agent: "
+        f"{format_command('undo', '--by', 'AGENT', '--since', 'TIME')}"
     )
 
 
 def _warn_of_evictions(terminal: Terminal, reach: JsonObject) -> None:
-    """`reach` is the result of `_summarize_history_time_range`."""
+    """Prints a warning for each time of eviction in `reach` (`_summarize_history_time_range`)."""
     for agent, times in reach.items():
         for pool in (DELETIONS, UPDATES):
             if pool in times:
                 terminal.print_line(
                     style_yellow(
-                        f"Warning: the history reached its size limit and evicted some {pool} by {agent} up to {format_stored_time(times[pool])}. "
-                        "They are not listed and cannot be undone: restore them from your own manifests or backups."
+                        f"Warning: the history reached its size limit and evicted some {pool} "
+                        f"by {agent} up to {format_stored_time(times[pool])}. "
+                        "They are not listed and cannot be undone: "
+                        "restore them from your own manifests or backups."
                     )
                 )
 
 
 def _render_change(change: RecordedChange, state: UndoState) -> Json:
+    """Returns the change as an item of the document that `-o` prints."""
     lost = change.entry.lost.removesuffix(ADMINISTRATOR_HINT)
     return {
         "name": change.entry.name,
@@ -289,8 +302,8 @@ def _summarize_history_time_range(
 ) -> Json:
     """Returns, for each agent, how far back the history reaches.
 
-    Each agent has the time of its oldest listed change, and for each pool the time of the newest
-    entry that was evicted from it.
+    An agent's key "oldest" has the time of its oldest listed change. The keys "deletions" and
+    "updates" have the time of its newest entry that was evicted from that pool of the history.
     """
     found: Json = {}
     for change in sorted(changes, key=lambda each: each.entry.at):
@@ -350,7 +363,7 @@ def _describe_action(entry: HistoryEntry) -> str:
 
 
 def _join_verdicts(verdicts: Sequence[str]) -> str:
-    """Puts the latest change's verdict first, because the row has that change's name."""
+    """Returns a row's CAN UNDO. The latest change comes first, because the row has its name."""
     latest = verdicts[-1]
     if earlier := [each for each in dict.fromkeys(verdicts) if each != latest]:
         return f"{latest} (earlier changes: {'; '.join(earlier)})"
@@ -363,7 +376,8 @@ def _print_diff(
     entry = change.entry
     terminal.print_line(
         style_bold(
-            f"{entry.name}: {name_requester(entry)} {_describe_action(entry)} {names.describe(entry.place)} at {format_time(entry.at)}."
+            f"{entry.name}: {name_requester(entry)} {_describe_action(entry)} "
+            f"{names.describe(entry.place)} at {format_time(entry.at)}."
         ),
         f" Can undo: {undo_status}",
     )

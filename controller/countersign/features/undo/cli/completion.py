@@ -5,6 +5,7 @@ from countersign.features.undo.cli.read.records import RecordKind, list_deletion
 
 
 def list_restorable_names(cluster: KubectlClient) -> list[str]:
+    """Returns the names of the records' deleted objects, and the namespaces of released volumes."""
     names = []
     for record in list_deletion_records(cluster):
         names.append(record.display_name)

@@ -76,13 +76,18 @@ def explain_permission_errors(cluster: KubectlClient, command: str) -> Iterator[
             ) from None
         if error.is_rbac_denial:
             raise CountersignError(
-                f"{error.answer.splitlines()[-1]}\nThis command uses your own credentials, which lack that permission. The manual says what people on call can do: {MANUAL}operations/undo.md#let-people-on-call-undo\nAsk a cluster administrator to run: {get_program_name()} {drop_impersonation(command)}"
+                f"{error.answer.splitlines()[-1]}\n"
+                "This command uses your own credentials, which lack that permission. "
+                "The manual says what people on call can do: "
+                f"{MANUAL}operations/undo.md#let-people-on-call-undo\n"
+                "Ask a cluster administrator to run: "
+                f"{get_program_name()} {drop_impersonation(command)}"
             ) from None
         raise
 
 
 def drop_impersonation(command: str) -> str:
-    """With these flags, an administrator would have only this user's permissions."""
+    """Returns the command without `--as` and `--as-group`, which would limit an administrator."""
     return shlex.join(
         word
         for before, word in pairwise(["", *shlex.split(command)])

@@ -1,4 +1,8 @@
-"""`kubectl countersign discard`: deletes retained data and recorded changes before they expire."""
+"""`kubectl countersign discard`: deletes retained data and recorded changes before they expire.
+
+The command deletes no disk itself. It annotates the deletion records, and the operator then gives
+their volumes the original reclaim policy back. discard_history.py deletes history entries.
+"""
 
 import shlex
 from collections.abc import Mapping, Sequence
@@ -60,19 +64,26 @@ _EXAMPLES: Final = """\
 def discard_command(arguments: Sequence[str]) -> int:
     parser = build_command_parser(
         "discard",
-        "Permanently delete what Countersign keeps for `undo`, before it expires: the disks of deleted PVCs, whoever deleted them, and the recorded previous versions of objects. Afterwards they cannot be restored. Live objects and the decision log are not affected.",
+        "Permanently delete what Countersign keeps for `undo`, before it expires: "
+        "the disks of deleted PVCs, whoever deleted them, "
+        "and the recorded previous versions of objects. "
+        "Afterwards they cannot be restored. "
+        "Live objects and the decision log are not affected.",
         _EXAMPLES,
     )
     parser.add_argument(
         "name",
         nargs="?",
         metavar="NAME",
-        help="a namespace, a deletion that `undo` lists, a retained volume, or a change or object that `changes` lists",
+        help="a namespace, a deletion that `undo` lists, a retained volume, "
+        "or a change or object that `changes` lists",
     )
     parser.add_argument(
         "--all",
         action="store_true",
-        help="delete the retained disks of everybody's deletions, and the objects of approved ones, for example before uninstalling; other recorded changes stay",
+        help="delete the retained disks of everybody's deletions, "
+        "and the objects of approved ones, for example before uninstalling; "
+        "other recorded changes stay",
     )
     parser.add_argument(
         "-y", "--yes", action="store_true", help="delete without asking for confirmation"
@@ -135,7 +146,8 @@ def discard_retained_data(
         discard_history_entries(cluster, terminal, name, yes=yes)
     for record in others:
         terminal.print_line(
-            f"Still retained: {record.target_description}. To discard it, run: {get_program_name()} discard {record.name}"
+            f"Still retained: {record.target_description}. "
+            f"To discard it, run: {get_program_name()} discard {record.name}"
         )
     if others and not chosen and not entries:  # Nothing was deleted.
         return 1
@@ -188,13 +200,15 @@ def _discard_deletions(
         delete_entries(cluster, entries, only_secret_values=False)
     terminal.print_line(
         style_green("Done."),
-        f" Volumes deleted: {len(released)}. Volumes still in use, with their original reclaim policy restored: {len(in_use)}.",
+        f" Volumes deleted: {len(released)}. "
+        f"Volumes still in use, with their original reclaim policy restored: {len(in_use)}.",
     )
     if not name and (remaining_history := _describe_remaining_history(cluster)):
         terminal.print_line(remaining_history)
     if in_use:
         terminal.print_line(
-            "While an approval to delete these volumes is still valid, Countersign retains them again after a minute. "
+            "While an approval to delete these volumes is still valid, "
+            "Countersign retains them again after a minute. "
             "If you are uninstalling Countersign, do that now."
         )
 
@@ -264,7 +278,8 @@ def _select_records(
         if disk.name == name:
             check_has_own_record(disk, "discard")
     raise CountersignError(
-        f"Nothing was changed: the volume {name} is bound, or Countersign's operator has not yet seen that it is released."
+        f"Nothing was changed: the volume {name} is bound, "
+        "or Countersign's operator has not yet seen that it is released."
     )
 
 
@@ -273,7 +288,7 @@ def _find_shared_volumes(
     chosen: Sequence[DeletionRecord],
     volumes: Mapping[str, JsonObject],
 ) -> dict[str, DeletionRecord]:
-    """Returns the volumes of the `chosen` records that another record keeps, each with that one."""
+    """Maps each volume of the `chosen` records that another record still needs to that record."""
     from countersign.api.retained_volumes import parse_volume  # noqa: PLC0415  # Imported lazily for a fast start
 
     now = SystemClock().now()
@@ -318,13 +333,15 @@ def _select_volumes(
 
 
 def _describe_remaining_history(cluster: KubectlClient) -> str:
+    """Returns a note on the entries that the history still has, or "" if it has none."""
     reader = HistoryReader(cluster)
     history = reader.read(EVERYTHING)
     history.check_readable()
     if not history.stored:
         return ""
     return (
-        f"The history still has {len(history.stored)} changes, which may contain previous values of Secrets. "
+        f"The history still has {len(history.stored)} changes, "
+        "which may contain previous values of Secrets. "
         f"After uninstalling, delete them with: kubectl delete namespace {reader.store.namespace}"
     )
 
@@ -360,8 +377,12 @@ def _wait_until_discarded(
         wait_until(terminal, is_discard_complete, "the retained data is deleted", "")
     except WaitTimeoutError:
         raise CountersignError(
-            f"The retained data is not yet deleted after two minutes. Remaining volumes: {', '.join(left) or 'none'}. Check that Countersign's operator and the storage driver are running. "
-            "Then run the same command again. Do not delete the PersistentVolumes with kubectl, because that would leave their disks behind."
+            "The retained data is not yet deleted after two minutes. "
+            f"Remaining volumes: {', '.join(left) or 'none'}. "
+            "Check that Countersign's operator and the storage driver are running. "
+            "Then run the same command again. "
+            "Do not delete the PersistentVolumes with kubectl, "
+            "because that would leave their disks behind."
         ) from None
 
 

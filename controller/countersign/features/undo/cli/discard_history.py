@@ -23,8 +23,7 @@ def list_entries_of_namespace(
     """Returns the entries of the namespace `name` that the `remaining` deletions do not need.
 
     The list is empty if `name` is also the name of a change, or of another cluster-scoped object
-    that an agent has changed.
-    The history must be the one that `read_history_of_names` returns for this name.
+    that an agent has changed. `history` must be the result of `read_history_of_names` for `name`.
     """
     history.check_readable()
     own = []
@@ -58,7 +57,8 @@ def discard_history_entries(
         entries = [entry for entry in entries if entry.place.qualified_resource == "secrets"]
     if not entries:
         raise CountersignError(
-            f"The history has no Secret {name!a}. Check the name with `kubectl countersign changes`, and give it as NAMESPACE/NAME."
+            f"The history has no Secret {name!a}. "
+            "Check the name with `kubectl countersign changes`, and give it as NAMESPACE/NAME."
         )
     what = ", ".join(sorted({each.place.display_name for each in entries}))
     if objects := _list_objects_of_definitions(reader, history, entries):
@@ -91,10 +91,11 @@ def confirm_and_delete_entries(
     yes: bool,
     only_secret_values: bool = False,
 ) -> None:
-    """The user confirms by typing `name`. Raises CountersignError."""
+    """Deletes the entries once the user has typed `name` to confirm. Raises CountersignError."""
     terminal.print_line(
         style_bold(
-            f"Permanently delete the recorded previous versions of {what} (history entries: {len(entries)}). Live objects are not affected."
+            f"Permanently delete the recorded previous versions of {what} "
+            f"(history entries: {len(entries)}). Live objects are not affected."
         )
     )
     if (
@@ -116,9 +117,9 @@ def confirm_and_delete_entries(
 def delete_entries(
     cluster: KubectlClient, entries: Sequence[HistoryEntry], *, only_secret_values: bool
 ) -> None:
-    """Raises KubectlError."""
+    """Deletes the entries' ConfigMaps and Secrets, or only their Secrets. Raises KubectlError."""
     reader = HistoryReader(cluster)
-    # The operator deletes the entries of a discarded deletion itself.
+    # Some entries may be gone already: the operator deletes those of a discarded deletion itself.
     history = reader.read(build_scope(entry.place.effective_namespace for entry in entries))
     history.check_readable()
 
@@ -137,6 +138,6 @@ def delete_entries(
                     raise
 
     calls = [partial(delete_entry, each) for each in entries if each.name in history.stored]
-    # The first goes alone: where discarding requires approval, each denial opens a change request.
+    # Try one entry first: where discarding requires approval, each denial opens a change request.
     for batch in filter(None, (calls[:1], calls[1:])):
         run_concurrently(*batch)

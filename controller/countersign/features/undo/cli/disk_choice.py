@@ -1,4 +1,7 @@
-"""Asks which disk is meant, if several have had one PVC name."""
+"""Asks the user which retained disk they mean, if several have belonged to PVCs of one name.
+
+That happens when a GitOps tool recreates a deleted PVC, and the new PVC is deleted too.
+"""
 
 from collections.abc import Sequence
 from contextlib import suppress
@@ -17,11 +20,12 @@ from countersign.presentation.change_requests import format_short_duration
 def choose_disk(
     terminal: Terminal, disks: Sequence[Disk], command: str, now: datetime, *, may_ask: bool
 ) -> Disk:
-    """Ask which of the disks of one PVC name is meant. Raises CountersignError."""
+    """Returns the only disk, or the one that the user picks. Raises CountersignError otherwise."""
     if len(disks) == 1:
         return disks[0]
     terminal.print_line(
-        f"{len(disks)} disks have belonged to a PVC named {disks[0].claim}. The newest may be an empty one that a tool created."
+        f"{len(disks)} disks have belonged to a PVC named {disks[0].claim}. "
+        "The newest may be an empty one that a tool created."
     )
     terminal.print_table(
         ("VOLUME", "SIZE", "CREATED", "PVC DELETED"), [_build_row(each, now) for each in disks]

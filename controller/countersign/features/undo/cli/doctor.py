@@ -44,7 +44,7 @@ def check_undo(objects: ClusterObjects) -> Iterator[Finding]:
 
 
 def check_terminating_volumes(objects: ClusterObjects) -> Iterator[Finding]:
-    """A deleted PersistentVolume keeps working while it is bound, so nobody else notices."""
+    """Warns of deleted PersistentVolumes that are still bound. They work, so nobody notices."""
     names = [
         get_name(volume)
         for volume in list_if_allowed(objects.cluster, "persistentvolumes") or ()
@@ -53,13 +53,17 @@ def check_terminating_volumes(objects: ClusterObjects) -> Iterator[Finding]:
     if names:
         yield Finding(
             FindingState.CHECK,
-            f"These bound PersistentVolumes are being deleted: {format_truncated_list(names, MAX_NAMES_LISTED)}. Each disappears with its PVC, which undo then cannot restore, even if the disk is retained.",
-            f"save the manifests, from which you can create them again for their disks: {format_kubectl('get', 'persistentvolumes', '-o', 'yaml')}",
+            "These bound PersistentVolumes are being deleted: "
+            f"{format_truncated_list(names, MAX_NAMES_LISTED)}. "
+            "Each disappears with its PVC, which undo then cannot restore, "
+            "even if the disk is retained.",
+            "save the manifests, from which you can create them again for their disks: "
+            f"{format_kubectl('get', 'persistentvolumes', '-o', 'yaml')}",
         )
 
 
 def check_recorded_namespaces_retain_volumes(objects: ClusterObjects) -> Finding | None:
-    """Whoever has seen a deleted namespace return will expect its data to return too."""
+    """Warns of namespaces that `undo` would restore without the data that users expect in them."""
     from countersign.api.v1alpha1 import parse_environment, parse_namespace  # noqa: PLC0415  # Imported lazily: `--help` does not need the schemas
     from countersign.features.undo.history.always_scope import list_unrecorded_namespaces  # noqa: PLC0415  # It needs the schemas too
 
@@ -81,8 +85,13 @@ def check_recorded_namespaces_retain_volumes(objects: ClusterObjects) -> Finding
         return None
     return Finding(
         FindingState.CHECK,
-        f"Deletions are recorded, but disks are not retained, in {format_truncated_list(names, MAX_NAMES_LISTED)}. If a person or pipeline deletes a PVC or its namespace there, undo cannot restore the data.",
-        f"set retainVolumes: Always in each environment that has recordDeletions: Always. For the environment default, that is the Helm value default.retainVolumes. See {MANUAL}operations/undo.md#retain-volumes-always",
+        "Deletions are recorded, but disks are not retained, "
+        f"in {format_truncated_list(names, MAX_NAMES_LISTED)}. "
+        "If a person or pipeline deletes a PVC or its namespace there, "
+        "undo cannot restore the data.",
+        "set retainVolumes: Always in each environment that has recordDeletions: Always. "
+        "For the environment default, that is the Helm value default.retainVolumes. "
+        f"See {MANUAL}operations/undo.md#retain-volumes-always",
     )
 
 
@@ -109,8 +118,11 @@ def check_reach_of_recorded_deletions(objects: ClusterObjects) -> Iterator[Findi
     parts = [f"{format_time(time)} {part}" for part, time in complete_since.items()]
     yield Finding(
         FindingState.CHECK,
-        f"The history was full, and has evicted copies of deletions before their keepDeleted was over. They are complete only after {format_truncated_list(parts, MAX_NAMES_LISTED)}.",
-        f"raise the Helm values history.maxEntries and history.sizeMiB, or record less: {MANUAL}operations.md#countersignhistoryevictsdeletions",
+        "The history was full, "
+        "and has evicted copies of deletions before their keepDeleted was over. "
+        f"They are complete only after {format_truncated_list(parts, MAX_NAMES_LISTED)}.",
+        "raise the Helm values history.maxEntries and history.sizeMiB, or record less: "
+        f"{MANUAL}operations.md#countersignhistoryevictsdeletions",
     )
 
 
@@ -139,14 +151,18 @@ def _find_longest_retention(environments: Sequence[JsonObject]) -> timedelta:
 def recommend_retaining_volumes(
     environments: Sequence[JsonObject], service_accounts: Sequence[JsonObject]
 ) -> Iterator[Finding]:
+    """Warns if a GitOps tool is installed, and no environment has `retainVolumes: Always`."""
     if any(read_environment(each).retain_volumes == "Always" for each in environments):
         return
     tools = {identify_gitops_tool(get_name(each)) for each in service_accounts} - {""}
     if tools:
         yield Finding(
             FindingState.CHECK,
-            f"{' and '.join(sorted(tools))} can delete disks after an agent's commit, which Countersign does not see, and no environment retains volumes always.",
-            f"let the disks survive any deletion: kubectl countersign protect NAMESPACE --retain-volumes Always --required NUMBER. See {MANUAL}operations/undo.md#retain-volumes-always",
+            f"{' and '.join(sorted(tools))} can delete disks after an agent's commit, "
+            "which Countersign does not see, and no environment retains volumes always.",
+            "let the disks survive any deletion: "
+            "kubectl countersign protect NAMESPACE --retain-volumes Always --required NUMBER. "
+            f"See {MANUAL}operations/undo.md#retain-volumes-always",
         )
 
 
@@ -163,9 +179,13 @@ def check_agents_reading_secret_history(
         for each in identities
         if any(map(can_read_history_secrets, read_agent(each).bypasses))
     ]:
-        message = f"agent {format_truncated_list(names, MAX_NAMES_LISTED)} can read the recorded previous values of Secrets in namespace {history_namespace}."
+        message = (
+            f"agent {format_truncated_list(names, MAX_NAMES_LISTED)} "
+            f"can read the recorded previous values of Secrets in namespace {history_namespace}."
+        )
         yield Finding(
             FindingState.CHECK,
             message,
-            f"grant access to Secrets only with Roles in the agent's own namespaces: {MANUAL}reference/change-history.md#where-entries-are-stored",
+            "grant access to Secrets only with Roles in the agent's own namespaces: "
+            f"{MANUAL}reference/change-history.md#where-entries-are-stored",
         )

@@ -31,7 +31,8 @@ def add_history_filter_flags(parser: argparse.ArgumentParser) -> None:
         "--since",
         type=_parse_since_argument,
         metavar="TIME",
-        help="select only changes newer than a duration such as 2h, or a local time such as 2026-12-24T18:00",
+        help="select only changes newer than a duration such as 2h, "
+        "or a local time such as 2026-12-24T18:00",
     )
     parser.add_argument(
         "-n",
@@ -50,6 +51,7 @@ def _parse_namespace_argument(value: str) -> str:
 
 
 def _parse_since_argument(value: str) -> datetime:
+    """Returns the time that `--since` means: a duration before now, or a date and time."""
     try:
         if "-" not in value[1:]:
             return parse_since_argument(value.lower())
@@ -57,17 +59,19 @@ def _parse_since_argument(value: str) -> datetime:
         time = written.astimezone()
     except (ValueError, OverflowError, argparse.ArgumentTypeError):
         raise argparse.ArgumentTypeError(
-            f"{value!a} is not a duration or a time: use a value such as 2h, 7d or 2026-12-24T18:00 (your local time)"
+            f"{value!a} is not a duration or a time: "
+            "use a value such as 2h, 7d or 2026-12-24T18:00 (your local time)"
         ) from None
     if written.tzinfo is None and time.replace(tzinfo=None) != written:
         raise argparse.ArgumentTypeError(
-            f"{value!a} does not exist in your time zone, because the clocks changed then: add a zone, as in 2026-12-24T18:00Z"
+            f"{value!a} does not exist in your time zone, because the clocks changed then: "
+            "add a zone, as in 2026-12-24T18:00Z"
         )
     return time
 
 
 def _parse_time(text: str) -> datetime:
-    """Raises ValueError for anything that could be meant as another time."""
+    """Parses an ISO 8601 time. Raises ValueError if the user could have meant another time."""
     if not re.fullmatch(_TIME, text):
         raise ValueError(text)
     return datetime.fromisoformat(text)

@@ -21,11 +21,14 @@ def describe_invalid_entries(store: HistoryStore, history: History) -> str:
     if not history.invalid:
         return ""
     names = format_truncated_list(sorted(history.invalid), _MAX_LISTED)
-    return f"Warning: these history entries are not valid, and are ignored: {names}. To read one, run: kubectl -n {store.namespace} get configmap NAME -o yaml"
+    return (
+        f"Warning: these history entries are not valid, and are ignored: {names}. "
+        f"To read one, run: kubectl -n {store.namespace} get configmap NAME -o yaml"
+    )
 
 
 def read_history_write_error(cluster: KubectlClient) -> str:
-    """Why changes are currently not recorded; "" if they are, or if the status cannot be read."""
+    """Returns the operator's message on why changes are not recorded, or "" if none can be read."""
     try:
         return _get_history_write_error(
             cluster.send_raw_request(
@@ -39,6 +42,7 @@ def read_history_write_error(cluster: KubectlClient) -> str:
 def check_history_writable(
     environments: Sequence[JsonObject], history_namespace: str
 ) -> Iterator[Finding]:
+    """Yields a finding for `doctor` if the operator's latest test write has failed."""
     for environment in environments:
         if get_name(environment) == DEFAULT_ENVIRONMENT and (
             fault := _get_history_write_error(environment)
@@ -46,7 +50,8 @@ def check_history_writable(
             yield Finding(
                 FindingState.CHECK,
                 fault,
-                f"exempt Countersign and its namespace {history_namespace} from the policy or quota named above.",
+                f"exempt Countersign and its namespace {history_namespace} "
+                "from the policy or quota named above.",
             )
 
 

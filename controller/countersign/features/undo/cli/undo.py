@@ -1,4 +1,8 @@
-"""`kubectl countersign undo`: reverts agents' changes, and undoes approved deletions."""
+"""`kubectl countersign undo`: reverts agents' changes, and restores what was deleted.
+
+This file parses the arguments. If they select nothing, it prints the list of deletions that can be
+restored (listing/). Otherwise run.py carries out the undo.
+"""
 
 import argparse
 import re
@@ -38,21 +42,24 @@ If undo is interrupted, run the same command again to continue."""
 def _build_parser() -> argparse.ArgumentParser:
     parser = build_command_parser(
         "undo",
-        "Revert an agent's changes, or restore what was deleted. The command shows its plan and asks before it changes anything.",
+        "Revert an agent's changes, or restore what was deleted. "
+        "The command shows its plan and asks before it changes anything.",
         _EXAMPLES,
     )
     parser.add_argument(
         "name",
         nargs="*",
         metavar="NAME",
-        help="what to undo: a namespace, an object as NAMESPACE/NAME or KIND/NAME, a change request, a retained volume, or names from `changes`",
+        help="what to undo: a namespace, an object as NAMESPACE/NAME or KIND/NAME, "
+        "a change request, a retained volume, or names from `changes`",
     )
     add_history_filter_flags(parser)
     for names, does in (
         (["-y", "--yes"], "apply the plan without asking for confirmation"),
         (
             ["--all-deletions"],
-            "with -n and --since, restore everything that was deleted in that namespace since then, whoever deleted it",
+            "with -n and --since, restore everything that was deleted in that namespace "
+            "since then, whoever deleted it",
         ),
         (["--list-all"], "list all deletions that can be restored, each namespace in its own row"),
         (["--created"], "also delete the objects that the agent created"),
@@ -62,15 +69,18 @@ def _build_parser() -> argparse.ArgumentParser:
         ),
         (
             ["--replace"],
-            "like --into-existing, and also replace newer objects that have the same names; they are saved first",
+            "like --into-existing, and also replace newer objects that have the same names; "
+            "they are saved first",
         ),
         (
             ["--privileged"],
-            "do not ask before writing roles, bindings and other objects that could give somebody more permissions",
+            "do not ask before writing roles, bindings and other objects "
+            "that could give somebody more permissions",
         ),
         (
             ["--dry-run"],
-            "print the plan, try its writes in a dry run, and exit with 1 if the same command with --yes would fail",
+            "print the plan, try its writes in a dry run, "
+            "and exit with 1 if the same command with --yes would fail",
         ),
     ):
         parser.add_argument(*names, action="store_true", help=does)
@@ -86,25 +96,31 @@ def _build_parser() -> argparse.ArgumentParser:
         "--wait",
         action="store_const",
         const=_DEFAULT_WAIT,
-        help="wait until the restored and reverted workloads are ready, and exit with 1 if they are not after five minutes, or after the time given as in --wait=10m",
+        help="wait until the restored and reverted workloads are ready, "
+        "and exit with 1 if they are not after five minutes, "
+        "or after the time given as in --wait=10m",
     )
     dangerous = parser.add_argument_group("flags that can lose data")
     dangerous.add_argument(
         "--accept-loss",
         action="store_true",
-        help="overwrite Secrets and delete objects even if they cannot be saved first; their contents are then permanently lost",
+        help="overwrite Secrets and delete objects even if they cannot be saved first; "
+        "their contents are then permanently lost",
     )
     dangerous.add_argument(
         "--allow",
         action="append",
         default=[],
         metavar="OBJECT",
-        help="answer yes to the question about this object, named as 'KIND NAMESPACE/NAME', or as KIND/NAME for every selected namespace; its controller may then delete data (repeatable)",
+        help="answer yes to the question about this object, named as 'KIND NAMESPACE/NAME', "
+        "or as KIND/NAME for every selected namespace; "
+        "its controller may then delete data (repeatable)",
     )
     dangerous.add_argument(
         "--finish-deletions",
         action="store_true",
-        help="restore an operator even if its custom resources are terminating; it then deletes them, and their data",
+        help="restore an operator even if its custom resources are terminating; "
+        "it then deletes them, and their data",
     )
     return parser
 
@@ -142,7 +158,7 @@ def undo_command(arguments: Sequence[str]) -> int:
 
 
 def _drop_answers(arguments: Sequence[str]) -> list[str]:
-    """Whoever runs a printed command must be asked again."""
+    """Removes the flags that answer questions, so that whoever runs a printed command is asked."""
     words = list(arguments)
     while "--allow" in words[:-1]:
         start = words.index("--allow")
@@ -158,7 +174,7 @@ def _parse_arguments(
     arguments: Sequence[str],
     are_two_names: Callable[[str, str], bool] = lambda _first, _second: False,
 ) -> argparse.Namespace:
-    """Parses the arguments. It first handles three spellings that `parser` does not know.
+    """Parses the arguments, including three spellings that `parser` does not know.
 
     - `--dry-run=client` and `--dry-run=server`, as in kubectl, mean `--dry-run`.
     - In `--except Secret shop/login`, the two words are one value, unless they `are_two_names`.

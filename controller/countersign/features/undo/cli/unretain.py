@@ -26,7 +26,10 @@ _EXAMPLES: Final = """\
 def unretain_command(arguments: Sequence[str]) -> int:
     parser = build_command_parser(
         "unretain",
-        "Give all bound volumes the reclaim policy back that they had before `retainVolumes: Always`. No disk is deleted now, and released volumes are left as they are. While an environment has that setting, a running operator retains its volumes again.",
+        "Give all bound volumes the reclaim policy back "
+        "that they had before `retainVolumes: Always`. "
+        "No disk is deleted now, and released volumes are left as they are. "
+        "While an environment has that setting, a running operator retains its volumes again.",
         _EXAMPLES,
     )
     parser.add_argument(
@@ -43,7 +46,7 @@ def unretain_command(arguments: Sequence[str]) -> int:
 
 
 def unretain_bound_volumes(cluster: KubectlClient, terminal: Terminal, *, yes: bool) -> int:
-    """Returns exit status 1 if a volume could not be changed. Raises CountersignError."""
+    """Restores the policies. Returns exit status 1 if a patch failed. Raises CountersignError."""
     volumes = list_objects(cluster, "persistentvolumes", f"--selector={LABEL_KEPT}={LABEL_VALUE}")
     in_use = _list_uids_of_pvcs_in_use(cluster)
     bound = [
@@ -53,7 +56,8 @@ def unretain_bound_volumes(cluster: KubectlClient, terminal: Terminal, *, yes: b
     ]
     if len(bound) < len(volumes):
         terminal.print_line(
-            f"Volumes that stay on Retain, because their PVCs are gone or being deleted: {len(volumes) - len(bound)}."
+            "Volumes that stay on Retain, because their PVCs are gone or being deleted: "
+            f"{len(volumes) - len(bound)}."
         )
     if not bound:
         terminal.print_line("No bound volume is retained by retainVolumes: Always.")
@@ -83,7 +87,10 @@ def unretain_bound_volumes(cluster: KubectlClient, terminal: Terminal, *, yes: b
 
 
 def _list_uids_of_pvcs_in_use(cluster: KubectlClient) -> set[str]:
-    """A volume's phase is still Bound while its PVC or its namespace is being deleted."""
+    """Returns the UIDs of the PVCs that are not being deleted, alone or with their namespace.
+
+    A volume's phase does not show that: it is still Bound during such a deletion.
+    """
     namespaces = list_objects(cluster, "namespaces")
     terminating = {get_name(each) for each in namespaces if is_terminating(each)}
     return {
@@ -94,7 +101,7 @@ def _list_uids_of_pvcs_in_use(cluster: KubectlClient) -> set[str]:
 
 
 def _restore_policy(cluster: KubectlClient, volume: Volume) -> None:
-    """The patch fails if the volume was released while the user read the question."""
+    """Patches the volume. That fails if it was released while the user read the question."""
     metadata = {
         "resourceVersion": volume.version,
         "labels": {LABEL_KEPT: None},

@@ -1,4 +1,8 @@
-"""Reads who is an agent today, and who may do what. Everything here raises CountersignError."""
+"""Reads the live RBAC and agents, so that a plan can tell who would gain permissions from it.
+
+For example, a restored RoleBinding can make a ServiceAccount *privileged*: able to do what
+Countersign denies to agents (rbac/privileged_accounts.py). Everything here raises CountersignError.
+"""
 
 from collections import defaultdict
 from collections.abc import Mapping
@@ -44,17 +48,19 @@ class LiveAccess:
         return bool(self._collections)
 
     def get_objects(self, plural: str) -> _Collection:
-        """By namespace and name."""
+        """Returns the live objects of a resource such as `roles`, by namespace and name."""
         if not self.is_readable:
             return {}
         return self._collections[plural]
 
     @cached_property
     def snapshot(self) -> Snapshot:
+        """The environments, agents and namespaces, in the form in which the webhook uses them."""
         store = ClusterCache("")
         for plural in ("protectedenvironments", "agentidentities", "namespaces"):
             for document in self.get_objects(plural).values():
-                parse_or_raise(plural, document)  # The cache's own error has the webhook's remedy.
+                # Fail here, because the cache's own error gives advice that is for the webhook.
+                parse_or_raise(plural, document)
                 store.apply_watch_event(plural, "ADDED", document)
         return store.snapshot()
 
@@ -65,7 +71,7 @@ class LiveAccess:
     def find_privileged_accounts_after(
         self, writes: Mapping[ObjectLocation, JsonObject]
     ) -> PrivilegedAccounts:
-        """`writes` are roles and bindings that are added, or replace the live ones."""
+        """Returns who is privileged once the roles and bindings in `writes` are written."""
         return find_privileged_accounts_for_environments(
             *self._parse_rbac_after(writes),
             self.snapshot.identities.values(),
@@ -75,7 +81,7 @@ class LiveAccess:
     def find_accounts_with_new_rules(
         self, writes: Mapping[ObjectLocation, JsonObject], after: PrivilegedAccounts
     ) -> set[NamespacedName]:
-        """The ServiceAccounts to which the writes give rules of a role that is privileged `after`."""
+        """Returns the ServiceAccounts that gain rules of a role privileged `after` the writes."""
         held = self._collect_privileged_rules({}, after)
         return {
             account
@@ -86,7 +92,7 @@ class LiveAccess:
     def _collect_privileged_rules(
         self, writes: Mapping[ObjectLocation, JsonObject], privileged: PrivilegedAccounts
     ) -> defaultdict[tuple[NamespacedName, str], set[PolicyRule]]:
-        """By ServiceAccount, and by the namespace in which they apply."""
+        """Returns the privileged roles' rules, by ServiceAccount and namespace of the binding."""
         roles, bindings = self._parse_rbac_after(writes)
         counted = {RoleRef(*role) for role in privileged.roles}
         counted.update(RoleRef("", name) for name in privileged.cluster_wide_roles)

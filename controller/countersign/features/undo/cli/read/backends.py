@@ -1,4 +1,4 @@
-"""Finds out whether anything answers behind a Service."""
+"""Finds out whether a Service, such as that of a restored webhook, has a ready endpoint."""
 
 from typing import Final
 
@@ -12,7 +12,7 @@ SERVICE_LABEL: Final = "kubernetes.io/service-name"
 
 
 def lacks_ready_endpoint(cluster: KubectlClient, service: ObjectLocation) -> bool:
-    """It is false if the EndpointSlices cannot be read."""
+    """Whether the Service's EndpointSlices can be read, and have no ready endpoint."""
     path = SLICES._replace(namespace=service.namespace).collection_path
     try:
         slices = list(list_all_pages(cluster, path, f"{SERVICE_LABEL}={service.name}"))

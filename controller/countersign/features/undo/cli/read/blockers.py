@@ -1,4 +1,4 @@
-"""Finds out why Kubernetes does not finish a deletion."""
+"""Explains to a waiting user why a deletion does not finish, as when a pod still mounts a PVC."""
 
 from collections.abc import Iterable, Iterator
 from contextlib import suppress
@@ -24,7 +24,7 @@ _MAX_LISTED: Final = 5
 
 
 def list_blocking_pods(cluster: KubectlClient, claim: ObjectLocation) -> list[str]:
-    """A pod that has no node yet does not block a PVC. Raises KubectlError."""
+    """Returns the scheduled pods that mount the PVC and are not stopping. Raises KubectlError."""
     pods = list_all_pages(cluster, claim._replace(resource="pods").collection_path)
     mounting = (each for each in pods if mounts_claim(each, claim) and not is_terminating(each))
     return [get_name(each) for each in mounting if get_string(each, "spec", "nodeName")]
@@ -33,7 +33,7 @@ def list_blocking_pods(cluster: KubectlClient, claim: ObjectLocation) -> list[st
 def explain_awaited_pods(cluster: KubectlClient, documents: Iterable[JsonObject]) -> Iterator[str]:
     """Yields a line for each of these terminating namespaces whose pods the user can see.
 
-    Kubernetes deletes nothing else until they are gone, and no condition says so.
+    Kubernetes deletes nothing else there until the pods are gone, and no condition says so.
     """
     for document in filter(is_terminating, documents):
         if get_string(document, "kind") == "Namespace":
@@ -65,7 +65,11 @@ def explain_blocked_deletions(
                     cluster, ObjectLocation("", "v1", CLAIMS, namespace, name)
                 )
         for pod in pods:
-            yield f"Pod {pod} still uses PVC {name}. To continue, run in another terminal: {format_kubectl('-n', namespace, 'delete', 'pod', pod)}"
+            yield (
+                f"Pod {pod} still uses PVC {name}. "
+                "To continue, run in another terminal: "
+                f"{format_kubectl('-n', namespace, 'delete', 'pod', pod)}"
+            )
         finalizers = get_list(document, "metadata", "finalizers")
         if pods:
             continue

@@ -1,7 +1,9 @@
-"""Reads each live object once, for the commands that only show something: the list and `changes`.
+"""Reads each live object only once, for `changes` and for the list that a bare `undo` prints.
 
-What it returns may be as old as the command. So never give it to code that writes, verifies or
-waits.
+An answer may be as old as the command, so never use the cache to write, verify or wait.
+
+A full list of a *large kind* (Secrets, ConfigMaps or CRDs) can take hundreds of MiB. To find many
+such objects, the cache first reads a few small pages of the list, and gives up if it is longer.
 """
 
 import json
@@ -37,13 +39,13 @@ _FIRST_PAGE_SIZE: Final = 20
 _PAGE_BYTES: Final = 500_000
 """A page has about this size, if its objects are like those of the page before."""
 _NAMES_PER_PAGE: Final = 10
-"""A list of a large kind may take one page for this many wanted objects. It then gives up."""
+"""A list of a large kind may take one page for this many requested objects. It then gives up."""
 _MIN_NAMES_IN_NAMESPACE: Final = 5
 _MIN_NAMES_IN_CLUSTER: Final = 100
 
 
 class CachingClient(LiveObjectCache):
-    """Implements `KubectlClient`. It also remembers failed reads, and discovery, but no lists."""
+    """A `KubectlClient` that remembers objects, discovery and failed reads, but no lists."""
 
     def __init__(self, cluster: KubectlClient) -> None:
         self._cluster = cluster
@@ -69,9 +71,10 @@ class CachingClient(LiveObjectCache):
         return answer
 
     def read_objects(self, places: Collection[ObjectLocation]) -> LiveObjects:
-        """What is still unknown after the short lists is read as if there were no cache.
+        """Returns the live state of each object, from the cache if possible.
 
-        So a user who may only get, or only list, can read no less than without it.
+        An object that the short lists do not find is read as if there were no cache. So the cache
+        hides nothing from a user who may only get, or only list.
         """
         self._list_large_kinds_in_cluster(places)
         self._list_large_kinds_in_namespaces(places)
@@ -89,7 +92,7 @@ class CachingClient(LiveObjectCache):
         return {place: self._known.get(place) or live[place] for place in places}
 
     def _list_large_kinds_in_cluster(self, places: Iterable[ObjectLocation]) -> None:
-        """It skips the history, whose entries are ConfigMaps and Secrets too."""
+        """Caches objects of a large kind from a cluster-wide list, if many namespaces need it."""
         by_kind: dict[ObjectLocation, set[ObjectLocation]] = {}
         for place in self._select_unknown_large(places):
             by_kind.setdefault(place._replace(namespace="", name=""), set()).add(place)
@@ -98,6 +101,7 @@ class CachingClient(LiveObjectCache):
             if len(wanted) < _MIN_NAMES_IN_CLUSTER or len(namespaces) <= MAX_NAMESPACED_LISTS:
                 continue
             with suppress(KubectlError):
+                # Skip the history, whose entries are ConfigMaps and Secrets too.
                 store = find_history_store(self).namespace
                 outside = {place for place in wanted if place.namespace != store}
                 self._list_briefly(kind, outside, fieldSelector=f"metadata.namespace!={store}")
@@ -120,7 +124,7 @@ class CachingClient(LiveObjectCache):
     def _list_briefly(
         self, collection: ObjectLocation, wanted: set[ObjectLocation], **parameters: str
     ) -> None:
-        """Keeps only the wanted objects. One is absent only if the list has come to its end."""
+        """Caches the requested objects from a few pages. Only a complete list proves absence."""
         page_size = _FIRST_PAGE_SIZE
         following = ""
         for _ in range(ceil(len(wanted) / _NAMES_PER_PAGE)):

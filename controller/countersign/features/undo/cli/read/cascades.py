@@ -1,7 +1,7 @@
-"""Finds out which deletions went together. The functions raise KubectlError.
+"""Finds out which recorded deletions belong together, so that `undo` restores them together.
 
-A *cascade* is a deletion with all that Kubernetes deleted because of it, such as the contents of a
-namespace. A *prune* is a series of separate deletions by one user (`LONGEST_PRUNE`).
+Owners and namespaces link the deletions of a cascade. Only their user and their times link those of
+a prune: *near* means at most `LONGEST_PRUNE` apart. The functions that read raise KubectlError.
 """
 
 from bisect import bisect_left
@@ -33,7 +33,7 @@ _BUILT_IN_ACCOUNTS: Final = "system:serviceaccount:kube-system:"
 
 
 def read_cascades(reader: HistoryReader, history: History, scope: HistoryScope) -> Cascades:
-    """Links the deletions in the scope, except those that `undo` has made or caused.
+    """Returns the cascades in the scope, except those that `undo` has made or caused.
 
     It reads the live object of each cause. If that still exists, the deletion was denied.
     """
@@ -84,7 +84,7 @@ def _find_definitions_of_lost_owners(
 def list_cluster_deletions_near(
     history: History, others: Sequence[HistoryEntry]
 ) -> list[HistoryEntry]:
-    """Returns the deletions of cluster-scoped objects in the same minutes, the oldest first.
+    """Returns the deletions of cluster-scoped objects near one of the `others`, the oldest first.
 
     What Kubernetes deleted with one of the `others` counts however late that was.
     """
@@ -138,7 +138,7 @@ def load_cascades(
 def select_executed_entries(
     cluster: KubectlClient, entries: Sequence[HistoryEntry]
 ) -> list[HistoryEntry]:
-    """Leaves out the attempts that their objects are known to have survived."""
+    """Returns the deletions, except the attempts that their objects are known to have survived."""
     live = try_reading_live_objects(cluster, (entry.place for entry in entries)).values()
     alive = {get_uid(found.document) for found in live if is_alive(found)}
     return [entry for entry in entries if entry.uid not in alive]
@@ -180,7 +180,7 @@ def _is_just_before(entry: HistoryEntry, last: HistoryEntry) -> bool:
 
 
 def name_requester(entry: HistoryEntry) -> str:
-    """Admission never sees some kinds, so nobody knows who has deleted them."""
+    """Returns the username for a message. It is unknown for the kinds that admission never sees."""
     return entry.username or "somebody unknown"
 
 

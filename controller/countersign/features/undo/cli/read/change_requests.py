@@ -1,4 +1,4 @@
-"""Reads ChangeRequests, as far as the user may. The functions raise KubectlError."""
+"""Reads ChangeRequests, which say who approved what. A user who may not read them finds none."""
 
 import re
 from collections.abc import Collection
@@ -24,7 +24,7 @@ class RequestedDeletion(NamedTuple):
 
 
 def read_requested_deletion(cluster: KubectlClient, name: str) -> RequestedDeletion | None:
-    """Returns None unless the name is that of a ChangeRequest for a deletion."""
+    """Returns what the ChangeRequest of this name deletes, if anything. Raises KubectlError."""
     if not re.fullmatch(_NAME_OF_DELETION, name):
         return None
     try:
@@ -43,7 +43,7 @@ def read_requested_deletion(cluster: KubectlClient, name: str) -> RequestedDelet
 def list_approved_requests(
     cluster: KubectlClient, namespaces: Collection[str]
 ) -> list[RequestView]:
-    """It raises nothing, and is empty after any error, because no step of `undo` depends on it."""
+    """Returns the approved requests in these namespaces, or none on an error: they only inform."""
     if not namespaces:
         return []
     try:
@@ -55,7 +55,7 @@ def list_approved_requests(
 
 
 def list_executed_requests(cluster: KubectlClient) -> list[RequestView]:
-    """The result is empty for somebody who may not list them."""
+    """Returns the requests whose outcome is Executed. Raises KubectlError."""
     try:
         found = list(list_all_pages(cluster, _PATH, fieldSelector="status.outcome=Executed"))
     except KubectlError as error:

@@ -37,7 +37,7 @@ def get_pod_spec(pod_or_workload: JsonObject) -> JsonObject:
 
 
 def identify_workload(pod: JsonObject) -> tuple[str, str]:
-    """The kind and the name of the pod's workload."""
+    """Returns the kind and name of the pod's workload as a key, or ("", "") if it has none."""
     for owner in get_list(pod, "metadata", "ownerReferences"):
         if not owner.get("controller"):
             continue
@@ -49,6 +49,7 @@ def identify_workload(pod: JsonObject) -> tuple[str, str]:
 
 
 def list_ordinals(stateful_set: JsonObject) -> range:
+    """Returns the numbers of the StatefulSet's pods, such as 0 and 1 for `db-0` and `db-1`."""
     start = get_mapping(stateful_set, "spec", "ordinals").get("start", 0)
     return range(start, start + get_mapping(stateful_set, "spec").get("replicas", 1))
 
@@ -79,6 +80,7 @@ def may_use_claim(document: JsonObject, claim: ObjectLocation) -> bool:
 
 
 def _find_ordinal(stateful_set: JsonObject, claim: ObjectLocation) -> int | None:
+    """Returns 2 for the PVC `data-db-2` of StatefulSet `db`, or None if no template matches."""
     stem, _, number = claim.name.rpartition("-")
     for template in get_list(stateful_set, "spec", "volumeClaimTemplates"):
         if number.isdecimal() and stem == f"{get_name(template)}-{get_name(stateful_set)}":

@@ -1,4 +1,8 @@
-"""Reads when the history may have missed deletions (history/coverage.py)."""
+"""Reads the history's gaps, and describes them to the user.
+
+For example, an object that was deleted while no webhook pod was ready may have no copy. The
+*coverage* is the stored evidence of when the webhook was recording (history/coverage.py).
+"""
 
 from collections.abc import Callable, Iterable
 from datetime import datetime, timedelta
@@ -29,7 +33,7 @@ _MAX_MENTIONED: Final = 3
 
 
 def read_coverage(context: Context) -> Coverage:
-    """Raises KubectlError."""
+    """Returns the coverage, which is empty if there is no history. Raises KubectlError."""
     store = context.reader.store
     if not store.namespace:
         return Coverage()
@@ -45,7 +49,7 @@ def is_in_namespace(gap: Gap, namespace: str) -> bool:
 
 
 def describe_gaps(gaps: Iterable[Gap]) -> list[str]:
-    """Returns one sentence for all gaps that overlap, the oldest first."""
+    """Returns one sentence for each group of overlapping gaps, the oldest first."""
     ordered = sorted(gaps)
     sentences = []
     for period in join_periods(Period(gap.start, gap.end) for gap in ordered):
@@ -61,7 +65,10 @@ def describe_gaps(gaps: Iterable[Gap]) -> list[str]:
 
 
 def mention_gaps(context: Context, wanted: HistoryFilter) -> list[str]:
-    """Returns warnings about the latest gaps. No exit status depends on it, so it does not wait."""
+    """Returns warnings about the latest gaps in the filter's namespace and time.
+
+    No exit status depends on these warnings, so it does not wait for newer evidence.
+    """
     if not context.reader.store.namespace:
         return [NO_HISTORY]
     namespace = wanted.namespace or ANY_NAMESPACE

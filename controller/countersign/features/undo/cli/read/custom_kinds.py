@@ -13,15 +13,18 @@ from countersign.rbac.evaluate import ANY
 
 
 class CustomKind(NamedTuple):
+    """A kind that a CRD or an aggregated API server provides."""
+
     collection: ObjectLocation
     is_namespaced: bool = True
     is_terminating: bool = True
+    """Whether the kind's CRD is being deleted."""
     unreadable: Unreadable | None = None
-    """If set, it stands for all kinds of a group that does not answer. They may be anything."""
+    """Set if discovery failed. This then stands for unknown kinds, so both flags stay true."""
 
 
 def list_custom_kinds(cluster: KubectlClient) -> list[CustomKind]:
-    """Returns those whose objects can be deleted, each in one version. It raises nothing."""
+    """Returns the kinds whose objects can be deleted, each in one version. Raises nothing."""
     try:
         groups = get_list(cluster.send_raw_request("get", "/apis"), "groups")
     except KubectlError as error:

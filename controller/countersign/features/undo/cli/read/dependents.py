@@ -20,7 +20,7 @@ from countersign.kube.document import (
 
 
 class LiveOwnership:
-    """Implements `Ownership` (plan/losses.py). It reads the PVCs of each namespace once."""
+    """The `Ownership` (plan/losses.py) of a live cluster. Reads each namespace's PVCs only once."""
 
     def __init__(self, cluster: KubectlClient) -> None:
         self.find_owners_of_claims = cache(partial(find_owners_of_claims, cluster))
@@ -28,7 +28,7 @@ class LiveOwnership:
 
 
 def read_owner(cluster: KubectlClient, namespace: str, reference: JsonObject) -> JsonObject:
-    """The object with the kind and the name of an ownerReference, if any. Raises KubectlError."""
+    """Returns the object with an ownerReference's kind and name, or {}. Raises KubectlError."""
     kind, name = identify_owner(reference)
     return next(iter(get_existing_objects(cluster, kind, [name], namespace)), {})
 
@@ -45,7 +45,7 @@ def find_owners_of_claims(
     """Returns the UIDs of the direct and indirect owners of the PVCs in a namespace.
 
     A `namespace` of "" means all namespaces. Returns None if a PVC or an owner cannot be read,
-    since any object could then be an owner.
+    since any object could then be an owner. `ignored` has the UIDs of PVCs to leave out.
     """
     claims = ObjectLocation("", "v1", CLAIMS, namespace, "")
     uids: set[str] = set()
@@ -67,7 +67,7 @@ def find_owners_of_claims(
 def read_dependents(
     cluster: KubectlClient, owners: Sequence[JsonObject]
 ) -> dict[ObjectLocation, JsonObject]:
-    """What these objects own, directly or not, except what controllers recreate.
+    """Returns what these objects own, directly or not, except what controllers recreate.
 
     It lists every kind in their namespaces. Raises KubectlError.
     """

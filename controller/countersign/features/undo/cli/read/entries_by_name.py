@@ -1,4 +1,7 @@
-"""Finds the entries that a name may match, so that the list need not try each name on all."""
+"""Finds the entries that a name may match, without comparing the name with every entry.
+
+The list that a bare `undo` prints needs this, because it looks up a name for each row.
+"""
 
 from collections import defaultdict
 from collections.abc import Sequence
@@ -7,6 +10,8 @@ from countersign.features.undo.history.entry import HistoryEntry
 
 
 class EntriesByName:
+    """An index of entries by their own name, that of their undo run, and that of their object."""
+
     def __init__(self, entries: Sequence[HistoryEntry]) -> None:
         self._entries = entries
         self._positions: defaultdict[str, list[int]] = defaultdict(list)
@@ -16,7 +21,7 @@ class EntriesByName:
                 self._positions[word].append(position)
 
     def list_candidates(self, name: str) -> list[HistoryEntry]:
-        """Returns at least what `HistoryFilter.matches_name` accepts, in the given order."""
+        """Returns at least what `HistoryFilter.matches_name` accepts, in the entries' order."""
         positions: set[int] = set()
         for word in (name, name.rpartition("/")[2], name.partition(" ")[2]):
             positions.update(self._positions.get(word, ()))

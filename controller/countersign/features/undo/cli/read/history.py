@@ -1,7 +1,8 @@
 """A part of the change history, as it was at one time. history_reader.py reads it.
 
-A `History` never changes, and knows its scope. Every question names the scope that it is about, so
-no answer depends on what else has been read.
+A command reads only the *scope* that it needs, such as the entries of namespace `shop` since noon.
+A `History` never changes, and knows its scope. Each query names a scope too, and fails if that was
+not read. So an unread entry never looks absent, and no answer depends on what else has been read.
 """
 
 from collections import defaultdict
@@ -23,7 +24,7 @@ class HistoryScope(NamedTuple):
     """None means all namespaces and the cluster scope."""
     since: datetime | None = None
     is_ordinary: bool = False
-    """Whether it leaves out the deletions that only `recordDeletions: Always` has recorded."""
+    """Whether the scope leaves out what only `recordDeletions: Always` has recorded."""
 
     def includes(self, entry: HistoryEntry) -> bool:
         if (self.since and entry.at < self.since) or (self.is_ordinary and entry.always):
@@ -31,6 +32,7 @@ class HistoryScope(NamedTuple):
         return self.namespaces is None or entry.place.effective_namespace in self.namespaces
 
     def covers(self, other: "HistoryScope") -> bool:
+        """Whether this scope includes every entry that the `other` one can include."""
         if self.since and not (other.since and other.since >= self.since):
             return False
         if self.is_ordinary and not other.is_ordinary:
@@ -72,25 +74,26 @@ class StoredEntry(NamedTuple):
 
     entry: HistoryEntry
     packed_body: str
-    """It is empty if the body is in a Secret, or lost."""
+    """The compressed body, or "" if the body is in a Secret, or lost."""
     environments: str
+    """The ConfigMap's annotation ANNOTATION_ENVIRONMENTS: names, separated by commas."""
     created: datetime | None = None
 
 
 class History(NamedTuple):
-    """The `list_` methods raise OutOfScopeError unless `scope` covers their argument."""
+    """The entries of one scope. The `list_` methods raise OutOfScopeError for a wider one."""
 
     scope: HistoryScope
     stored: Mapping[str, StoredEntry]
-    """All entries by name, including second copies of one change."""
+    """All entries by name, including both entries of a change that was recorded twice."""
     by_namespace: Mapping[str, Sequence[HistoryEntry]]
-    """One entry for each change."""
+    """One entry for each change, by the namespace of its object."""
     undone: Mapping[str, Sequence[str]]
-    """The names of the entries that earlier runs have undone, each with its fields that were left."""
+    """Maps the name of each entry that earlier runs have undone to the fields not reverted."""
     invalid: frozenset[str]
     """The names of the ConfigMaps that are left out, because they are not valid entries."""
     denial: KubectlError | None
-    """It is set if the user may not read the history, which then has no entries."""
+    """The error if the user may not read the history, which then has no entries."""
 
     def list_entries(self, scope: HistoryScope) -> list[HistoryEntry]:
         self._check_scope(scope)
@@ -107,18 +110,19 @@ class History(NamedTuple):
         return self.list_entries(scope._replace(is_ordinary=True))
 
     def list_stored_entries(self, scope: HistoryScope) -> list[HistoryEntry]:
-        """The result has a change twice if it is stored twice."""
+        """Returns the entries in the scope, including both of a change that was recorded twice."""
         self._check_scope(scope)
         return [stored.entry for stored in self.stored.values() if scope.includes(stored.entry)]
 
     def has_always_recorded(self, scope: HistoryScope) -> bool:
+        """Whether `recordDeletions: Always` has recorded any deletion in the scope."""
         return any(entry.always for entry in self.list_entries(scope))
 
     def covers_namespace(self, namespace: str) -> bool:
         return self.scope.covers(build_scope([namespace]))
 
     def check_readable(self) -> None:
-        """Raises KubectlError. Only retained disks can be restored without the history."""
+        """Raises the `denial`, if any. Without the history, only retained disks can be restored."""
         if self.denial:
             raise self.denial
 
@@ -148,7 +152,10 @@ def build_history(
 
 
 def _drop_duplicates(entries: Sequence[HistoryEntry]) -> list[HistoryEntry]:
-    """Where people need approval too, the webhook records the writes of `undo` a second time."""
+    """Returns one entry for each change.
+
+    Where people need approval too, both `undo` and the webhook record the writes of `undo`.
+    """
     by_undo = {_identify_request(entry) for entry in entries if entry.undo_run}
     return [
         entry

@@ -1,4 +1,4 @@
-"""Matches history entries against the user's arguments."""
+"""Matches history entries against the user's arguments: `--by`, `--since`, `-n` and names."""
 
 from collections.abc import Sequence
 from datetime import datetime
@@ -40,7 +40,11 @@ class UnknownNameError(CountersignError):
 
 def build_unknown_name_error(name: str) -> UnknownNameError:
     return UnknownNameError(
-        f"No recorded change or retained deletion matches {name!a}. Check the name: `{format_command('undo')}` lists restorable deletions, and `{format_command('changes')}` lists recorded changes (the object versions that Countersign saved for undo). To select the changes in a namespace, use -n."
+        f"No recorded change or retained deletion matches {name!a}. "
+        f"Check the name: `{format_command('undo')}` lists restorable deletions, "
+        f"and `{format_command('changes')}` lists recorded changes "
+        "(the object versions that Countersign saved for undo). "
+        "To select the changes in a namespace, use -n."
     )
 
 
@@ -57,7 +61,7 @@ class HistoryFilter(NamedTuple):
 
     @property
     def is_for_all_time(self) -> bool:
-        """Whether it also selects earlier incidents, which must not fail today's `undo`."""
+        """Whether the filter also selects old accidents, which must not fail today's `undo`."""
         return not (self.names or self.since)
 
     def matches_entry(self, entry: HistoryEntry) -> bool:
@@ -69,7 +73,7 @@ class HistoryFilter(NamedTuple):
         )
 
     def _matches_namespace(self, place: ObjectLocation) -> bool:
-        """As in kubectl, `-n` does not apply to KIND/NAME of a cluster-scoped object."""
+        """Whether `-n` allows the object. As in kubectl, a cluster-scoped KIND/NAME ignores it."""
         if self.namespace in ("", place.effective_namespace):
             return True
         is_named = any(name != place.name and is_name_of_object(name, place) for name in self.names)
@@ -83,7 +87,7 @@ class HistoryFilter(NamedTuple):
         return self.qualify(name) == entry.place.namespaced_name
 
     def qualify(self, name: str) -> str:
-        """With `-n shop`, the name `db` means `shop/db`."""
+        """Returns the name with the filter's namespace: with `-n shop`, `db` becomes `shop/db`."""
         return f"{self.namespace}/{name}" if self.namespace else name
 
 

@@ -2,6 +2,8 @@
 
 The history can hold over a hundred MiB, so a command reads only the namespaces that it needs. It
 reads again only after it has waited for a deletion (`refresh`), or when it needs more (`widen`).
+
+A *sealed* body is stored in a Secret instead of the entry's ConfigMap, and is read only on demand.
 """
 
 import re
@@ -58,7 +60,7 @@ _RUN_NAME: Final = "undo-[0-9a-f]{12}"
 
 
 class HistoryReader:
-    """It reads each sealed body, and the list of undone changes, only once."""
+    """Reads entries and bodies. It remembers the sealed bodies, and which changes are undone."""
 
     def __init__(self, cluster: KubectlClient, store: HistoryStore | None = None) -> None:
         self.cluster = cluster
@@ -66,6 +68,7 @@ class HistoryReader:
         self._sealed_bodies: dict[str, str] = {}
 
     def read(self, scope: HistoryScope) -> History:
+        """Returns the history of the scope. If access is forbidden, it only has a `denial`."""
         if not self.store.namespace:
             return build_history(scope, (), {})
         try:
@@ -94,6 +97,7 @@ class HistoryReader:
         return self.read(join_scopes(history.scope, scope))
 
     def _replace_part(self, history: History, scope: HistoryScope) -> History:
+        """Reads the scope, and returns the history with the result in place of that part."""
         part = self.read(scope)
         rest = [stored for stored in history.stored.values() if not scope.includes(stored.entry)]
         return build_history(
@@ -105,7 +109,7 @@ class HistoryReader:
         )
 
     def _list_stored(self, scope: HistoryScope) -> tuple[list[StoredEntry], list[str]]:
-        """Also returns the names of the entries that are not valid."""
+        """Returns the valid entries in the scope, and the names of the invalid ones."""
         stored = {}
         invalid = []
         for selector in _build_selectors(scope):
@@ -131,7 +135,7 @@ class HistoryReader:
         marks = []
         for marker in self._list("configmaps", f"{LABEL_FINISHED}=true"):
             body = decompress_body(get_string(marker, "binaryData", BODY_KEY))
-            # Its header has the time of the user's machine, which may be wrong.
+            # The marker's header has the time of the user's machine, which may be wrong.
             at = parse_optional_time(get_string(marker, "metadata", "creationTimestamp"))
             marks.append((get_mapping(body, "undone"), at))
         return marks
@@ -142,7 +146,7 @@ class HistoryReader:
 
     @cached_property
     def _undone(self) -> Mapping[str, Sequence[str]]:
-        """A field is left only if every run that has undone its change has left it."""
+        """The value of `History.undone`. A field stays open only if no run has reverted it."""
         undone: dict[str, list[str]] = {}
         for marked, _ in self._marks:
             for name in marked:
@@ -152,7 +156,7 @@ class HistoryReader:
         return undone
 
     def list_always_recorded(self) -> list[HistoryEntry]:
-        """Returns the headers that `recordDeletions: Always` has written, if the user may read them."""
+        """Returns the headers of `recordDeletions: Always`, or none if access is forbidden."""
         if not self.store.namespace:
             return []
         try:
@@ -205,7 +209,7 @@ class HistoryReader:
     def load_bodies(
         self, history: History, entries: Sequence[HistoryEntry]
     ) -> list[RecordedChange]:
-        """If a body is not available, the field `lost` of its entry says why."""
+        """Returns each entry with its body. If a body is not available, `entry.lost` says why."""
         why_missing = DISCARDED
         try:
             self._read_sealed_bodies(entries)
@@ -241,12 +245,15 @@ class HistoryReader:
 
 
 class TolerantHistoryReader(HistoryReader):
-    """For the list, which writes nothing: a sealed body that a server's error hides counts as lost."""
+    """A reader for which a sealed body counts as lost if a server's error hides it.
+
+    Only the list that a bare `undo` prints uses it, because that writes nothing.
+    """
 
     def __init__(self, cluster: KubectlClient) -> None:
         super().__init__(cluster)
         self.unread: set[str] = set()
-        """The names of those entries."""
+        """The names of the entries whose bodies could not be read."""
 
     def _read_sealed_bodies(self, entries: Sequence[HistoryEntry]) -> None:
         try:
@@ -268,7 +275,7 @@ def _build_selectors(scope: HistoryScope) -> list[str]:
         common += f",{LABEL_SECOND}>{max(int(scope.since.timestamp()) - 1, 0)}"
     if scope.namespaces is None:
         return [common]
-    # These names come from arguments and annotations. One that no namespace can have has no entries.
+    # These names come from arguments and annotations. An invalid name cannot have entries.
     names = [name for name in sorted(scope.namespaces) if re.fullmatch(_NAMESPACE_OR_NONE, name)]
     return [f"{common},{batch}" for batch in _select_in_batches(LABEL_NAMESPACE, names)]
 

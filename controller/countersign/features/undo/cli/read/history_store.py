@@ -10,17 +10,23 @@ from countersign.kube.document import get_string
 from countersign.kube.owner import get_operator_namespace
 
 NO_HISTORY: Final = (
-    "This cluster has no change history: Countersign is not installed, or is older than this plugin. Check your context, or ask a cluster administrator to upgrade Countersign. "
-    "If it was uninstalled, install it again in the same namespace: undo then reaches the remaining copies."
+    "This cluster has no change history: "
+    "Countersign is not installed, or is older than this plugin. "
+    "Check your context, or ask a cluster administrator to upgrade Countersign. "
+    "If it was uninstalled, install it again in the same namespace: "
+    "undo then reaches the remaining copies."
 )
 
 
 class HistoryStore(NamedTuple):
+    """Where the history is stored, and how it is configured."""
+
     own_namespace: str = ""
-    """That of Countersign itself. It is empty if the cluster has no history."""
+    """The namespace in which Countersign runs, or "" if the cluster has no history."""
     is_installed: bool = False
-    """It is false if a rollback to a chart without the history has left only the entries behind."""
+    """Whether the installed chart has the history. After a rollback, only entries may remain."""
     is_on: bool = False
+    """Whether new changes are recorded (the Helm value `history.enabled`)."""
     exempt_finalizers: tuple[str, ...] = ()
     """The Helm value `exemptFinalizers`."""
     keeps_coverage: bool = False
@@ -28,6 +34,7 @@ class HistoryStore(NamedTuple):
 
     @property
     def namespace(self) -> str:
+        """The namespace that holds the entries, or "" if the cluster has no history."""
         return get_history_namespace(self.own_namespace) if self.own_namespace else ""
 
     @property
@@ -40,9 +47,9 @@ class HistoryStore(NamedTuple):
 
 
 def find_history_store(cluster: KubectlClient) -> HistoryStore:
-    """Finds it through a ClusterRoleBinding, which agents cannot write. Raises KubectlError.
+    """Returns the store that the history's ClusterRoleBinding names. Raises KubectlError.
 
-    A namespace's name proves nothing, since an agent could create a namespace with any name.
+    Agents cannot write that binding, but they could create a namespace with any name.
     """
     path = f"/apis/rbac.authorization.k8s.io/v1/clusterrolebindings/{NAME}"
     binding = get_object_or_empty(cluster, path)

@@ -1,4 +1,8 @@
-"""Recognises the deletions with which tools clean up, as Helm and Argo CD do after their hooks."""
+"""Recognises the deletions with which tools clean up after themselves, and which are no accidents.
+
+For example, Helm and Argo CD delete a hook's Job once it has succeeded, and cert-manager deletes
+the temporary Secret that held a certificate's next private key.
+"""
 
 from collections.abc import Sequence
 

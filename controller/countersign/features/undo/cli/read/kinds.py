@@ -1,4 +1,7 @@
-"""Finds the resource and the scope of a kind, through the API server's discovery."""
+"""Finds the resource and the scope of a kind, through the API server's discovery.
+
+A manifest names a kind, such as `Ingress`, but a request needs its plural, `ingresses`.
+"""
 
 import re
 from collections.abc import Callable, Iterator
@@ -17,7 +20,7 @@ _NAME: Final = "[a-z0-9][-.a-z0-9]{0,252}"
 
 
 class ServedKinds:
-    """Reads each group once, when it is first needed."""
+    """The kinds that the API server serves. Each group is read once, when it is first needed."""
 
     def __init__(self, cluster: KubectlClient) -> None:
         self.cluster = cluster
@@ -27,7 +30,7 @@ class ServedKinds:
     def find(
         self, group: str, name: str, namespace: str = "", version: str = ""
     ) -> ObjectLocation | None:
-        """The collection of `deployments` or `Deployment`, or None if it is not served.
+        """Returns the collection of `deployments` or `Deployment`, or None if it is not served.
 
         It is in `version` if possible, and has no namespace if the kind is cluster-scoped. Raises
         KubectlError.
@@ -40,10 +43,10 @@ class ServedKinds:
         return None
 
     def locate(self, api_version: str, kind: str, namespace: str, name: str) -> ObjectLocation:
-        """A kind that is not served, and whose plural is unknown, keeps its singular.
+        """Returns the location of an object, even if its kind is not served.
 
-        Reading it then finds nothing. While discovery fails, its objects may still be readable, so
-        the usual plural is worth a try.
+        If the plural is unknown, the location has the singular, and reading it finds nothing. If
+        discovery fails, the object may still be readable, so the location has a guessed plural.
         """
         group, _, version = api_version.rpartition("/")
         resource = kind.lower()
@@ -59,14 +62,14 @@ class ServedKinds:
         return place
 
     def _find_unserved(self, group: str, kind: str, namespace: str) -> ObjectLocation | None:
-        """Finds the built-in kinds, and those that `undo` knows as backups or runs."""
+        """Locates a kind without discovery, if it is built in or known to start a backup or job."""
         place = ObjectLocation(group, "", guess_resource(kind), namespace, "")
         if (group, place.resource) in BUILT_IN_KINDS or would_creation_start_backup_or_job(place):
             return place
         return None
 
     def knows_plural(self, place: ObjectLocation) -> bool:
-        """For a result of `locate`. Without the plural, nobody can name the kind's CRD."""
+        """Whether `locate` found the real plural for `place`, which is needed to name its CRD."""
         return place.qualified_resource not in self._without_plural
 
     def serves(self, place: ObjectLocation) -> bool:
@@ -75,7 +78,7 @@ class ServedKinds:
         return False
 
     def list_namespaced(self) -> list[ObjectLocation]:
-        """The namespaced kinds that can be listed and deleted. Raises KubectlError."""
+        """Returns the namespaced kinds that can be listed and deleted. Raises KubectlError."""
         kinds: dict[str, ObjectLocation] = {}
 
         def add(group: str, version: str) -> None:
@@ -120,7 +123,7 @@ class ServedKinds:
     def _list_resources(
         self, group: str, version: str
     ) -> Iterator[tuple[ObjectLocation, JsonObject]]:
-        """First those of this version, then those of the others, the preferred one first."""
+        """Yields the group's resources: in `version`, then in all versions, the preferred first."""
         if not re.fullmatch(f"({_NAME})?/({_NAME})?", f"{group}/{version}"):
             return
         if not group:

@@ -1,4 +1,8 @@
-"""Reads objects as they are now, with the caller's own permissions."""
+"""Reads objects as they are now, with the caller's own permissions.
+
+`plan_reads` chooses between gets and lists, so that many objects take few requests. A *collection*
+is an `ObjectLocation` without a name: one kind in one namespace, or in the whole cluster.
+"""
 
 from abc import ABC, abstractmethod
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
@@ -31,7 +35,7 @@ _PAGE_SIZE: Final = 500
 MAX_NAMESPACED_LISTS: Final = 5  # With more namespaces than this, one cluster-wide list is faster
 # For more names than this, one list is faster than a request for each.
 _MAX_NAMED_GETS: Final = 10
-# Others' objects of these kinds can take hundreds of MiB, so they are not listed to find a few.
+# A list of one of these kinds can take hundreds of MiB, so a few objects are read one by one.
 LARGE_KINDS: Final = ("secrets", "configmaps", DEFINITIONS)
 _MAX_LARGE_GETS: Final = 25
 # The API server's 404 for a path that it does not serve. For a missing object, it names the object.
@@ -49,7 +53,7 @@ class LiveObjectCache(ABC):
 
 
 def get_object_or_empty(cluster: KubectlClient, path: str) -> JsonObject:
-    """Returns an empty dict if the object or its kind does not exist. Raises KubectlError."""
+    """Returns the object, or {} if it or its kind does not exist. Raises KubectlError."""
     try:
         found: JsonObject = cluster.send_raw_request("get", path)
     except KubectlError as error:
@@ -62,9 +66,9 @@ def get_object_or_empty(cluster: KubectlClient, path: str) -> JsonObject:
 def list_all_pages(
     cluster: KubectlClient, collection_path: str, selector: str = "", **parameters: str
 ) -> Iterator[JsonObject]:
-    """Yields nothing if the kind does not exist. Raises KubectlError.
+    """Yields the objects of a collection, or none if the kind does not exist. Raises KubectlError.
 
-    `parameters` are further ones of the query, such as `fieldSelector` or the `limit` of a page.
+    `parameters` are added to the query, such as `fieldSelector` or the `limit` of a page.
     """
     try:
         yield from _list_served_kind(cluster, collection_path, labelSelector=selector, **parameters)
@@ -84,7 +88,7 @@ def _list_served_kind(cluster: KubectlClient, path: str, **parameters: str) -> I
 
 
 def list_items(page: JsonObject) -> Iterator[JsonObject]:
-    """The items of a built-in kind's list do not name their kind, so this adds it."""
+    """Returns a page's items with `apiVersion` and `kind`, which lists of built-in kinds omit."""
     head = {
         "apiVersion": get_string(page, "apiVersion"),
         "kind": get_string(page, "kind").removesuffix("List"),
@@ -93,7 +97,7 @@ def list_items(page: JsonObject) -> Iterator[JsonObject]:
 
 
 def read_live_objects(cluster: KubectlClient, places: Iterable[ObjectLocation]) -> LiveObjects:
-    """Raises KubectlError for a server's error, so only what RBAC hides is `Unreadable`."""
+    """Returns each object's state. Raises KubectlError for any failed read except a denied one."""
     live = try_reading_live_objects(cluster, places)
     for place, found in live.items():
         if is_server_error(found):
@@ -104,7 +108,7 @@ def read_live_objects(cluster: KubectlClient, places: Iterable[ObjectLocation]) 
 def try_reading_live_objects(
     cluster: KubectlClient, places: Iterable[ObjectLocation]
 ) -> LiveObjects:
-    """A kind that cannot be read does not affect the others."""
+    """Returns each object's state. A failed read makes only its own objects `Unreadable`."""
     if isinstance(cluster, LiveObjectCache):
         return cluster.read_objects(list(places))
     calls = [partial(try_reading_collection, cluster, *read) for read in plan_reads(places)]
@@ -117,7 +121,7 @@ def try_reading_live_objects(
 def plan_reads(
     places: Iterable[ObjectLocation],
 ) -> Iterator[tuple[ObjectLocation, set[ObjectLocation]]]:
-    """Yields a collection and the objects that are wanted from it, for each get or list."""
+    """Groups the objects into as few requests as is efficient, and yields one group for each."""
     kinds: dict[ObjectLocation, dict[str, set[ObjectLocation]]] = {}
     for place in places:
         by_namespace = kinds.setdefault(place._replace(namespace="", name=""), {})
@@ -149,7 +153,7 @@ def try_reading_collection(
 
 
 def _try_reading_each_namespace(cluster: KubectlClient, wanted: set[ObjectLocation]) -> LiveObjects:
-    """Somebody who may not list a kind in all namespaces may still read it in their own."""
+    """Reads one namespace at a time, for a user who may not list the kind in the whole cluster."""
     collections: dict[ObjectLocation, set[ObjectLocation]] = {}
     for place in wanted:
         collections.setdefault(place._replace(name=""), set()).add(place)
@@ -160,7 +164,7 @@ def _try_reading_each_namespace(cluster: KubectlClient, wanted: set[ObjectLocati
 def read_collection(
     cluster: KubectlClient, collection: ObjectLocation, wanted: set[ObjectLocation]
 ) -> list[JsonObject]:
-    """Returns those that exist, from one get or one list. Raises KubectlError."""
+    """Returns the requested objects that exist, from one get or one list. Raises KubectlError."""
     try:
         if len(wanted) == 1:
             return [cluster.send_raw_request("get", min(wanted).api_path)]
@@ -180,7 +184,8 @@ def _check_no_other_version_is_served(cluster: KubectlClient, kind: ObjectLocati
     served = ServedKinds(cluster).find(kind.group, kind.resource)
     if served and served.version != kind.version:
         raise KubectlError(
-            f"the history has it in the version {kind.version}, but the API server serves {served.version}. Apply what `changes` shows with kubectl"
+            f"the history has it in the version {kind.version}, "
+            f"but the API server serves {served.version}. Apply what `changes` shows with kubectl"
         )
 
 
@@ -189,7 +194,7 @@ def get_existing_objects(
 ) -> Sequence[JsonObject]:
     """Gets the named objects, and omits those that do not exist. Raises KubectlError.
 
-    `resource` is such as `configmaps`, `deployments.apps` or `Deployment.apps`.
+    `resource` has a form such as `configmaps`, `deployments.apps` or `Deployment.apps`.
     """
     names = dict.fromkeys(filter(None, names))
     plural, _, group = resource.partition(".")
@@ -207,19 +212,19 @@ def get_existing_objects(
 
 
 def read_volumes(cluster: KubectlClient, names: Iterable[str]) -> Mapping[str, JsonObject]:
-    """The PersistentVolumes that exist, by name. Raises KubectlError."""
+    """Returns the PersistentVolumes that exist, by name. Raises KubectlError."""
     found = get_existing_objects(cluster, VOLUMES.resource, names)
     return {get_name(each): each for each in found}
 
 
 def list_retained_volumes(cluster: KubectlClient) -> Mapping[str, JsonObject]:
-    """The volumes that have the label, whichever reason retains them."""
+    """Returns the PersistentVolumes that Countersign retains for any reason, by name."""
     found = list_all_pages(cluster, VOLUMES.collection_path, LABEL_KEPT)
     return {get_name(volume): volume for volume in found}
 
 
 def read_username(cluster: KubectlClient) -> str:
-    """The caller's, as the API server sees it. Raises KubectlError."""
+    """Returns the caller's username, as the API server sees it. Raises KubectlError."""
     review = {"apiVersion": "authentication.k8s.io/v1", "kind": "SelfSubjectReview"}
     path = "/apis/authentication.k8s.io/v1/selfsubjectreviews"
     answer = cluster.send_raw_request("create", path, review)

@@ -15,9 +15,10 @@ _RESOURCE: Final = r"[a-z0-9]+s(\.[-.a-z0-9]+)?"
 
 
 class ObjectNames:
-    """Knows the built-in kinds, and those of the given objects. Others go by their resource.
+    """Names objects for messages: by kind if that is known, and otherwise by resource.
 
-    A custom kind is followed by its group if another known kind has its name.
+    It knows the built-in kinds, and those of the given objects. If two kinds share a name, a custom
+    one gets its group, as in `Service.serving.knative.dev shop/web`.
     """
 
     def __init__(self, objects: Iterable[tuple[ObjectLocation, JsonObject]] = ()) -> None:
@@ -43,7 +44,10 @@ class ObjectNames:
 
 
 def is_printed_name_of(name: str, place: ObjectLocation) -> bool:
-    """`Service shop/web` never means a custom resource, since that is printed with its group."""
+    """Whether `name` is one of the ways in which a message names the object.
+
+    `Service shop/web` never means a custom resource, since that is printed with its group.
+    """
     qualified, _, rest = name.partition(" ")
     if rest != place.namespaced_name:
         return False
@@ -69,7 +73,10 @@ def is_one_name(first: str, second: str) -> bool:
 def join_printed_names(
     arguments: Iterable[str], are_two_names: Callable[[str, str], bool]
 ) -> list[str]:
-    """Joins a kind with the next argument. A word in lower case may be a namespace instead."""
+    """Returns the arguments, with pairs such as `Secret` and `shop/db` joined into one name.
+
+    A plain word in lower case is not taken for a kind, because it may be a namespace.
+    """
     names: list[str] = []
     for word in arguments:
         previous = names[-1] if names else ""

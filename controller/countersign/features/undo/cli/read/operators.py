@@ -1,4 +1,9 @@
-"""Finds out whose pods could run a finalizer. That takes the permission to update its object."""
+"""Finds out which ServiceAccounts could be the operator of a terminating custom resource.
+
+A finalizer does not say who runs it, but removing it takes the permission to update its object. So
+RBAC shows whether any pod could finish the deletion of a *held* object (terminating.py), and
+whether restoring a workload, a role or a binding could let a pod do so.
+"""
 
 from collections import defaultdict
 from collections.abc import Iterable, Mapping, Sequence
@@ -99,10 +104,10 @@ class Operators:
         return grants
 
     def may_all_be_finalized(self, held: Sequence[HeldObject], now: datetime) -> bool:
-        """Whether each object has a pod that may be its operator. It is true if that is unknown.
+        """Whether each object has a pod that may be its operator. True if that cannot be read.
 
-        Most clusters have some pod with a wildcard, so that counts only if it runs, and the deletion
-        is new.
+        Most clusters have some pod whose role has a wildcard for API groups. Such a pod counts only
+        if it is running, and the deletion is recent.
         """
         if self.unreadable:
             return True
@@ -136,7 +141,10 @@ class Operators:
 
 
 def may_update(grants: Iterable[Grant], held: HeldObject, *, by_wildcard: bool) -> bool:
-    """Without `by_wildcard`, a rule counts only if it names the object's API group."""
+    """Whether the grants allow updating the held object.
+
+    Without `by_wildcard`, a rule counts only if it names the object's API group.
+    """
     place = held.place
     counts_all = by_wildcard or place.group == ANY
     counted = [grant for grant in grants if counts_all or place.group in grant.rule.groups]
@@ -151,7 +159,7 @@ def may_update(grants: Iterable[Grant], held: HeldObject, *, by_wildcard: bool) 
 
 
 def _updates_custom_resources(rule: PolicyRule) -> bool:
-    # Roles still name `extensions`. A CRD's group has a dot.
+    # A CRD's group has a dot, unlike the removed group `extensions` that some roles still name.
     others = rule.groups.difference(BUILT_IN_GROUPS)
     is_custom = any(group == ANY or "." in group for group in others)
     return is_custom and not rule.verbs.isdisjoint(_UPDATING_VERBS)

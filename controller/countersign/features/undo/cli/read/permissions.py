@@ -16,7 +16,7 @@ _API_VERSION: Final = "authorization.k8s.io/v1"
 
 
 class Permission(NamedTuple):
-    """Its fields are the `resourceAttributes` of an access review. An empty one means all."""
+    """The `resourceAttributes` of an access review. An empty namespace or name means all."""
 
     verb: str
     group: str
@@ -32,14 +32,17 @@ class Permission(NamedTuple):
 
 
 def build_permission(verb: str, place: ObjectLocation) -> Permission:
-    """The path of a creation has no name, so no role can allow it by name."""
+    """Returns the permission that a request needs. RBAC cannot allow `create` by name."""
     if verb == "create":
         return Permission(verb, place.group, place.resource, place.namespace)
     return Permission(verb, place.group, place.resource, place.effective_namespace, place.name)
 
 
 def find_denied(cluster: KubectlClient, needed: Collection[Permission]) -> set[Permission]:
-    """It is empty if the user may not even ask. Each write then reports its own denial."""
+    """Returns the needed permissions that the user lacks.
+
+    The result is empty if the user may not even ask. Each write then reports its own denial.
+    """
     try:
         return _find_denied(cluster, needed)
     except KubectlError as error:
@@ -49,7 +52,7 @@ def find_denied(cluster: KubectlClient, needed: Collection[Permission]) -> set[P
 
 
 def _find_denied(cluster: KubectlClient, needed: Collection[Permission]) -> set[Permission]:
-    """It asks about everything, then about each kind, and then about the names that a role lists."""
+    """Asks in three rounds: about everything, about each kind, and about names that roles list."""
     if not (needed and _select_denied(cluster, [Permission("*", "*", "*")])):
         return set()
     kinds = _select_denied(cluster, {permission._replace(name="") for permission in needed})
@@ -69,8 +72,9 @@ def _select_denied(cluster: KubectlClient, permissions: Collection[Permission]) 
 
 
 def _list_names_in_rules(cluster: KubectlClient, namespaces: Iterable[str]) -> set[str]:
-    """The review needs a namespace, and includes the cluster-wide rules for any."""
+    """Returns the `resourceNames` in the user's RBAC rules for these namespaces."""
     review = partial(_create_review, cluster, "SelfSubjectRulesReview")
+    # The review needs a namespace. Any will do for the cluster-wide rules, which it always has.
     calls = [partial(review, {"namespace": namespace or "default"}) for namespace in namespaces]
     names: set[str] = set()
     for answer in run_concurrently(*calls):

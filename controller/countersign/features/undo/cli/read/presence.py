@@ -16,7 +16,7 @@ class _ReadFailure(Protocol):
     def is_forbidden(self) -> bool: ...
 
 
-# These are no tuples, so that mypy rejects `if found`, and no dataclasses, which are slow to import.
+# Plain classes: with tuples, mypy would accept a truth test, and dataclasses are slow to import.
 class Present:
     def __init__(self, document: JsonObject) -> None:
         self.document: Final = document
@@ -27,7 +27,7 @@ class Absent:
 
 
 class Unreadable:
-    """`is_denied` means that the user lacks the permission. Anything else is a server's error."""
+    """A failed read: the user lacks the permission (`is_denied`), or the server had an error."""
 
     def __init__(self, error: _ReadFailure) -> None:
         self.error: Final = " ".join(str(error).split())
@@ -55,10 +55,10 @@ def is_server_error(found: Live | None) -> TypeGuard[Unreadable]:
 
 
 def get_document(found: Present | Absent) -> JsonObject:
-    """It is empty for an absent object."""
+    """Returns the live object, or {} if it is absent."""
     return found.document if isinstance(found, Present) else {}
 
 
 def select_present(live: LiveObjects) -> dict[ObjectLocation, JsonObject]:
-    """An object that is not in the result may still exist."""
+    """Returns the objects that were found. An unreadable one is left out, but may still exist."""
     return {place: found.document for place, found in live.items() if isinstance(found, Present)}

@@ -1,4 +1,8 @@
-"""Finds the resource of a kind whose CRD is gone, from the history's copies."""
+"""Finds the resource of a kind whose CRD is gone, from the history's copies.
+
+For example, a restored object may refer to a `Certificate` whose CRD was deleted too. Discovery
+then cannot say that its resource is `certificates`, the name under which the history stores it.
+"""
 
 from functools import cache
 
@@ -12,7 +16,7 @@ from countersign.kube.document import get_mapping, get_string
 
 
 class RecordedKinds(ServedKinds):
-    """It looks into the history only for a kind that is not served. `locate` raises KubectlError."""
+    """Also searches the history for a kind that is not served, so `locate` raises KubectlError."""
 
     def __init__(self, reader: HistoryReader, history: History) -> None:
         super().__init__(reader.cluster)
@@ -26,7 +30,7 @@ class RecordedKinds(ServedKinds):
         )
 
     def _search(self, group: str, kind: str, namespace: str) -> ObjectLocation | None:
-        """A copy of the CRD names the plural. So does the header of any of its objects."""
+        """Locates the kind from the recorded deletion of its CRD, or of any of its objects."""
         scope = build_scope([namespace, CLUSTER_SCOPE])
         self._history = self._reader.widen(self._history, scope)
         samples: dict[str, HistoryEntry] = {}
@@ -39,7 +43,7 @@ class RecordedKinds(ServedKinds):
                 samples[place.resource] = entry
             elif place.qualified_resource == DEFINITIONS and place.name.partition(".")[2] == group:
                 definitions.append(entry)
-        for entry in samples.values():  # Not everybody may read the bodies.
+        for entry in samples.values():  # Try the headers first: not everybody may read the bodies.
             if may_be_kind_of(kind, entry.place.resource):
                 return entry.place
         for change in self._reader.load_bodies(self._history, [*definitions, *samples.values()]):

@@ -1,7 +1,7 @@
 """Reads the deletion records: ConfigMaps in Countersign's own namespace, which the operator writes.
 
 Agents may not write in this namespace. Otherwise an agent could change a record, and `undo` would
-create its objects with a person's permissions.
+create its objects with a person's permissions. A record's *target* is the object that was deleted.
 """
 
 from collections.abc import Iterable, Mapping, Sequence
@@ -37,7 +37,7 @@ __all__ = ["DeletionRecord", "RecordKind", "RecordedVolume"]
 def list_deletion_records(
     cluster: KubectlClient, terminal: Terminal | None = None
 ) -> list[DeletionRecord]:
-    """The records of retained deletions, newest first. Raises CountersignError.
+    """Returns all deletion records, newest first. Raises CountersignError.
 
     It skips a malformed record, and names it if there is a `terminal`.
     """
@@ -50,7 +50,10 @@ def list_deletion_records(
         except ValueError as error:
             if terminal:
                 name = f"{own_namespace}/{get_name(config_map)}"
-                warning = f"Warning: skipped the malformed retention record {name}: {error}. Its volumes stay retained until you repair that ConfigMap."
+                warning = (
+                    f"Warning: skipped the malformed retention record {name}: {error}. "
+                    "Its volumes stay retained until you repair that ConfigMap."
+                )
                 terminal.print_line(style_yellow(warning))
     return sorted(records, key=lambda record: record.approved, reverse=True)
 
@@ -79,7 +82,7 @@ class FailedRead(NamedTuple):
     """A read without which the state of a record's deletion is unknown."""
 
     subject: str
-    """What was to be read. It is empty for the record's target."""
+    """What could not be read, or "" for the record's target."""
     error: KubectlError
 
     def check(self, record: DeletionRecord) -> None:
@@ -93,9 +96,10 @@ class FailedRead(NamedTuple):
 
 
 def read_targets(cluster: KubectlClient, records: Sequence[DeletionRecord]) -> list[JsonObject]:
-    """The objects that have the targets' names, except custom resources that the user may not read.
+    """Returns the live objects that have the names of the records' targets. Raises KubectlError.
 
-    Never conclude from the result that something may be deleted. Raises KubectlError.
+    Custom resources that the user may not read are left out. So never conclude from the result that
+    something may be deleted.
     """
     targets, failed = try_reading_targets(cluster, records)
     for record in records:

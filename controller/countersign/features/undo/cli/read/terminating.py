@@ -1,9 +1,10 @@
 """Finds the *held* objects: custom resources that are deleted, and that only a finalizer keeps.
 
-Their operator would run that finalizer, which usually deletes the data that they stand for.
+If `undo` restored their operator, it would run that finalizer, which usually deletes the data that
+they stand for. A held object is *behind* a CRD or a namespace whose deletion waits for it.
 
-An object in a terminating namespace is held too, even if it is only *doomed*: Kubernetes has yet to
-delete it. It deletes the pods first, and may look again only after half of their grace period.
+An object in a terminating namespace is held too, even if it is only *doomed*: not deleted yet.
+Kubernetes deletes the pods first, and may look again only after half of their grace period.
 """
 
 import re
@@ -47,7 +48,7 @@ class HeldObject(NamedTuple):
     """When the deletion began: its own, or that of its CRD or namespace."""
     uid: str = ""
     unreadable: Unreadable | None = None
-    """If set, it only may be held. A `place` without a name then stands for a whole collection."""
+    """If set, whether it is held is unknown. A `place` without a name is then a collection."""
     is_doomed: bool = False
 
     @property
@@ -64,7 +65,7 @@ class HeldObject(NamedTuple):
 
 
 class HeldObjectReader:
-    """It raises nothing: what it cannot read is in its results, as `unreadable`.
+    """Lists held objects. A failed read raises nothing, and gives an `unreadable` result.
 
     It repeats neither discovery nor a list that has failed, since each failure takes many retries.
     """
@@ -125,7 +126,10 @@ class HeldObjectReader:
         return held
 
     def _locate_if_it_may_wait(self, place: ObjectLocation) -> ObjectLocation | None:
-        """Discovery shows everybody that a kind has gone, and in which version it is served now."""
+        """Returns where to read a deleted namespace, CRD or custom resource, and otherwise None.
+
+        It is also None if the kind is gone. Discovery shows that, and the version, to every user.
+        """
         if place.qualified_resource == "namespaces":
             return place
         contents = _locate_contents(place)
@@ -140,12 +144,12 @@ class HeldObjectReader:
         return place._replace(version=served.version) if place == contents else place
 
     def list_awaited(self, documents: Iterable[JsonObject]) -> list[HeldObject]:
-        """Returns the held objects for which the deletions of these live objects are known to wait."""
+        """Returns the held objects for which these terminating objects are known to wait."""
         held = self._list_behind(documents)
         return [found for found in held if not (found.is_doomed and found.unreadable)]
 
     def _list_behind(self, documents: Iterable[JsonObject]) -> list[HeldObject]:
-        """Returns the held objects among these live ones, and those of their CRDs and namespaces."""
+        """Returns the held objects among the documents, and behind those CRDs and namespaces."""
         held: list[HeldObject] = []
         for document in filter(is_terminating, documents):
             since = _get_deletion_time(document)
@@ -163,7 +167,11 @@ class HeldObjectReader:
         return held
 
     def _list_in_namespace(self, namespace: JsonObject, since: datetime) -> list[HeldObject]:
-        """Its conditions name all that is left only once Kubernetes has deleted every kind."""
+        """Returns the held objects in a terminating namespace.
+
+        Its conditions name the remaining kinds, but completely only once Kubernetes has deleted
+        every kind. Until then, all other custom kinds are listed too.
+        """
         name = get_name(namespace)
         remaining = _list_remaining_kinds(namespace)
         held = []
@@ -194,7 +202,7 @@ class HeldObjectReader:
         return held
 
     def _list_collection(self, kind: ObjectLocation, since: datetime) -> list[HeldObject]:
-        """Discovery supplies the version, if `kind` has none."""
+        """Returns the held objects of one kind. If `kind` has no version, discovery supplies it."""
         if kind in self._failures:
             return [HeldObject(kind, since, unreadable=self._failures[kind])]
         held = []
@@ -244,7 +252,7 @@ def _has_failed(namespace: JsonObject) -> bool:
 
 
 def _locate_contents(place: ObjectLocation) -> ObjectLocation:
-    """A CRD or a namespace stands for its objects, and anything else for itself."""
+    """Returns the location of a CRD's or a namespace's objects, and otherwise `place` itself."""
     if place.qualified_resource == "namespaces":
         return _ANYTHING._replace(namespace=place.name)
     return _locate_kind(place.name) if place.qualified_resource == DEFINITIONS else place
