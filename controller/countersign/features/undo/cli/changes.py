@@ -7,7 +7,7 @@ import shlex
 from collections.abc import Sequence
 from datetime import datetime
 from difflib import unified_diff
-from typing import Final
+from typing import Final, NamedTuple
 
 from countersign.cli.arguments import build_command_parser, build_kubectl
 from countersign.cli.cluster.kubectl import KubectlClient
@@ -30,7 +30,7 @@ from countersign.features.undo.cli.history_health import (
 from countersign.features.undo.cli.plan.assess import UndoState, assess_changes
 from countersign.features.undo.cli.plan.controllers import check_add_ons
 from countersign.features.undo.cli.plan.losses import add_questions
-from countersign.features.undo.cli.plan.notes import StepCause
+from countersign.features.undo.cli.plan.notes import NoteReason
 from countersign.features.undo.cli.plan.objects import plan_undo
 from countersign.features.undo.cli.plan.step import UndoStep, name_objects
 from countersign.features.undo.cli.read.cache import CachingClient
@@ -112,6 +112,11 @@ _EXAMPLES: Final = """\
   {program} changes shop/settings           show all diffs of one object"""
 
 
+class _AssessedChange(NamedTuple):
+    change: RecordedChange
+    state: UndoState
+
+
 def changes_command(arguments: Sequence[str]) -> int:
     parser = build_command_parser(
         "changes",
@@ -135,9 +140,13 @@ def changes_command(arguments: Sequence[str]) -> int:
         namespace = options.namespace or ""
         recorded = RecordedNames(cluster, namespace)
         names = join_printed_names(options.names, recorded.are_two_names)
-        choice = HistoryFilter(options.by or "", options.since, namespace, names)
+        history_filter = HistoryFilter(options.by or "", options.since, namespace, names)
         show_changes(
-            cluster, Terminal(), choice, SystemClock().now(), output_format=options.output or ""
+            cluster,
+            Terminal(),
+            history_filter,
+            SystemClock().now(),
+            output_format=options.output or "",
         )
     return 0
 
@@ -162,7 +171,7 @@ def show_changes(
     entries = match_entries(reader.store, history, history_filter, evidence)
     if not (history_filter.names or history_filter.namespace):
         # Leave out what the built-in controllers did, such as the garbage collector.
-        entries = [entry for entry in entries if entry.author]
+        entries = [entry for entry in entries if not entry.is_by_kubernetes]
     changes = reader.load_changes(history, entries, evidence)
     live = CachingClient(cluster).read_objects([change.entry.place for change in changes])
     steps = plan_undo(changes, live, exempt=reader.store.exempt_finalizers)
@@ -205,7 +214,7 @@ def show_changes(
 
 def _assess_steps(
     steps: Sequence[UndoStep], changes: Sequence[RecordedChange], entries: Sequence[HistoryEntry]
-) -> list[tuple[RecordedChange, UndoState]]:
+) -> list[_AssessedChange]:
     """Returns the selected changes, the oldest first, each with whether it can be undone.
 
     A connection such as `exec` changes no object, so it is only among the selected `entries`, and
@@ -214,10 +223,11 @@ def _assess_steps(
     by_object = {group[-1].entry.place.key: group for group in group_changes_by_object(changes)}
     assessed = []
     for step in steps:
-        assessed += assess_changes(step, by_object[step.place.key])
-    connections = [entry for entry in entries if entry.operation == CONNECT]
-    assessed += [(RecordedChange(entry, {}), UndoState.IRREVERSIBLE) for entry in connections]
-    return sorted(assessed, key=lambda pair: pair[0].entry.at)
+        for change, state in assess_changes(step, by_object[step.place.key]):
+            assessed.append(_AssessedChange(change, state))
+    connections = [RecordedChange(entry, {}) for entry in entries if entry.operation == CONNECT]
+    assessed += [_AssessedChange(change, UndoState.IRREVERSIBLE) for change in connections]
+    return sorted(assessed, key=lambda item: item.change.entry.at)
 
 
 def _describe_possible_undo(step: UndoStep, names: ObjectNames) -> str:
@@ -225,7 +235,7 @@ def _describe_possible_undo(step: UndoStep, names: ObjectNames) -> str:
     if step.question:
         return f"with consent: {step.question.summarize(names)}"
     # `undo` may restore a Secret that went with its owner, and that `changes` does not list.
-    lacks_secret = step.warning is not None and step.warning.cause is StepCause.PASSWORD_LOST
+    lacks_secret = step.warning is not None and step.warning.reason is NoteReason.PASSWORD_LOST
     if step.may_get_question or lacks_secret:
         return "yes, but undo may ask for consent"
     return _SHOWN_VERDICTS[UndoState.POSSIBLE]
@@ -305,24 +315,24 @@ def _summarize_history_time_range(
     An agent's key "oldest" has the time of its oldest listed change. The keys "deletions" and
     "updates" have the time of its newest entry that was evicted from that pool of the history.
     """
-    found: Json = {}
-    for change in sorted(changes, key=lambda each: each.entry.at):
-        found.setdefault(change.entry.author, {"oldest": render_time(change.entry.at)})
+    reach: Json = {}
+    for change in sorted(changes, key=lambda change: change.entry.at):
+        reach.setdefault(change.entry.author, {"oldest": render_time(change.entry.at)})
     since = render_time(history_filter.since) if history_filter.since else ""
     for pool in (DELETIONS, UPDATES):
         for agent, time in get_string_map(eviction_times, pool).items():
             if time >= since and (
-                agent in found or history_filter.by.casefold() in ("", agent.casefold())
+                agent in reach or history_filter.by.casefold() in ("", agent.casefold())
             ):
-                found.setdefault(agent, {})[pool] = time
-    return {agent: found[agent] for agent in sorted(found) if agent}
+                reach.setdefault(agent, {})[pool] = time
+    return {agent: reach[agent] for agent in sorted(reach) if agent}
 
 
 def _list_changed_fields(change: RecordedChange) -> list[str]:
     return [
-        format_field_path(each)
-        for each in get_list(change.body, "fields")
-        if each["path"][-1] != LAST_APPLIED_ANNOTATION
+        format_field_path(field)
+        for field in get_list(change.body, "fields")
+        if field["path"][-1] != LAST_APPLIED_ANNOTATION
     ]
 
 
@@ -353,7 +363,7 @@ def _format_table_row(
 def _name_author(entry: HistoryEntry) -> str:
     if entry.username == UNKNOWN_USER:
         return "unknown"
-    return entry.author or "Kubernetes"
+    return "Kubernetes" if entry.is_by_kubernetes else entry.author
 
 
 def _describe_action(entry: HistoryEntry) -> str:
@@ -365,13 +375,13 @@ def _describe_action(entry: HistoryEntry) -> str:
 def _join_verdicts(verdicts: Sequence[str]) -> str:
     """Returns a row's CAN UNDO. The latest change comes first, because the row has its name."""
     latest = verdicts[-1]
-    if earlier := [each for each in dict.fromkeys(verdicts) if each != latest]:
+    if earlier := [verdict for verdict in dict.fromkeys(verdicts) if verdict != latest]:
         return f"{latest} (earlier changes: {'; '.join(earlier)})"
     return latest
 
 
 def _print_diff(
-    terminal: Terminal, change: RecordedChange, undo_status: str, names: ObjectNames
+    terminal: Terminal, change: RecordedChange, verdict: str, names: ObjectNames
 ) -> None:
     entry = change.entry
     terminal.print_line(
@@ -379,7 +389,7 @@ def _print_diff(
             f"{entry.name}: {name_requester(entry)} {_describe_action(entry)} "
             f"{names.describe(entry.place)} at {format_time(entry.at)}."
         ),
-        f" Can undo: {undo_status}",
+        f" Can undo: {verdict}",
     )
     try:
         lines = _build_diff(change)
@@ -406,7 +416,7 @@ def _build_diff(change: RecordedChange) -> list[str]:
         document.get("metadata", {}).get("annotations", {}).pop(LAST_APPLIED_ANNOTATION, None)
         # Mask a Secret's values, as `kubectl diff` does. Mask its annotations too, because tools
         # copy values into them.
-        if entry.place.qualified_resource == "secrets":
+        if entry.place.is_secret:
             for hidden in (
                 document.get("data", {}),
                 document.get("metadata", {}).get("annotations", {}),

@@ -36,7 +36,7 @@ def wait_until(
 
     If that takes long, it prints what it waits for, and each new line that `explain` returns.
     """
-    said = set()
+    printed = set()
     for attempt in range(_MAX_POLLS):
         if is_done():
             return
@@ -44,8 +44,8 @@ def wait_until(
             terminal.print_line(f"Waiting until {description} ...")
         if attempt % _POLLS_BETWEEN_EXPLANATIONS == _POLLS_BEFORE_MESSAGE:
             for line in explain():
-                if line not in said:
-                    said.add(line)
+                if line not in printed:
+                    printed.add(line)
                     terminal.print_line(style_yellow(line))
         time.sleep(_POLL_SECONDS)
     raise WaitTimeoutError(

@@ -6,7 +6,7 @@ their volumes the original reclaim policy back. discard_history.py deletes histo
 
 import shlex
 from collections.abc import Mapping, Sequence
-from typing import Final
+from typing import Final, NamedTuple
 
 from countersign.api.advance_retention import read_advance_retention
 from countersign.api.names import ANNOTATION_DISCARD, LABEL_KEPT
@@ -99,7 +99,7 @@ def discard_command(arguments: Sequence[str]) -> int:
     if [bool(options.name), bool(options.secret), options.all].count(True) != 1:
         parser.error("specify what to delete: exactly one of NAME, --secret and --all")
     cluster = build_kubectl(options)
-    command = shlex.join(["discard", *(each for each in arguments if each not in ("-y", "--yes"))])
+    command = shlex.join(["discard", *(word for word in arguments if word not in ("-y", "--yes"))])
     with cluster.share_login(), explain_permission_errors(cluster, command):
         if options.secret:
             return discard_history_entries(
@@ -128,10 +128,10 @@ def discard_retained_data(
     history = read_history_of_names(reader, HistoryFilter(names=[name]), records)
     executed = select_executed(cluster, reader, history, list_records_named(records, name))
     chosen = _select_records(terminal, records, executed, retained, name, may_ask=not yes)
-    others = [each for each in records if name in each.namespaces and each not in chosen]
+    others = [record for record in records if name in record.namespaces and record not in chosen]
     others = select_executed(cluster, reader, history, others)
     entries = []
-    if all(each.is_namespace or each.kind is RecordKind.RELEASED for each in chosen):
+    if all(record.is_namespace or record.kind is RecordKind.RELEASED for record in chosen):
         entries = list_entries_of_namespace(history, name, others)
     if chosen:
         shared = _find_shared_volumes(records, chosen, retained)
@@ -213,13 +213,18 @@ def _discard_deletions(
         )
 
 
-def _name_deletions(chosen: Sequence[DeletionRecord], name: str) -> tuple[str, str]:
+class _Confirmation(NamedTuple):
+    title: str
+    expected_answer: str
+
+
+def _name_deletions(chosen: Sequence[DeletionRecord], name: str) -> _Confirmation:
     """Returns what the heading calls the deletions, and what the user must type to confirm."""
     if not name:
-        return "all deletions", "all"
+        return _Confirmation("all deletions", "all")
     if len(chosen) == 1:
-        return chosen[0].target_description, chosen[0].display_name
-    return f"namespace {name}", name
+        return _Confirmation(chosen[0].target_description, chosen[0].display_name)
+    return _Confirmation(f"namespace {name}", name)
 
 
 def _list_consequences(
@@ -259,10 +264,10 @@ def _select_records(
 
     `executed` are the executed deletions with this name, the newest first.
     """
-    disks = [each for each in list_disks(records, volumes) if not each.is_bound]
+    disks = [disk for disk in list_disks(records, volumes) if not disk.is_bound]
     released = find_released_records(records, name)
-    if any(name == each.display_name for each in released):
-        candidates = [each for each in disks if each.claim == name]
+    if any(name == record.display_name for record in released):
+        candidates = [disk for disk in disks if disk.claim == name]
         if candidates:
             now = SystemClock().now()
             return [choose_disk(terminal, candidates, "discard", now, may_ask=may_ask).record]
@@ -309,7 +314,7 @@ def _select_volumes(
     """Returns the volumes that get their reclaim policy back when these records are discarded."""
     from countersign.api.retained_volumes import parse_volume  # noqa: PLC0415  # Imported lazily for a fast start
 
-    names = {each.name for each in records}
+    record_names = {record.name for record in records}
     listed = {
         (each.name, uid) for record in records for each in record.volumes for uid in ("", each.uid)
     }
@@ -325,7 +330,7 @@ def _select_volumes(
             is_selected = is_released and (name, volume.claim_uid) in listed
         else:
             is_selected = is_all or (
-                volume.retention is not None and volume.retention.record in names
+                volume.retention is not None and volume.retention.record in record_names
             )
         if is_selected:
             selected[name] = document
@@ -357,16 +362,16 @@ def _wait_until_discarded(
     The operator restores the policies, and the storage drivers then delete the disks. Raises
     CountersignError.
     """
-    left: list[str] = []
+    pending_volumes: list[str] = []
 
     def is_discard_complete() -> bool:
-        left[:] = [
-            get_name(each)
-            for each in get_existing_objects(cluster, "persistentvolumes", volumes)
-            if _is_volume_cleanup_pending(each)
+        pending_volumes[:] = [
+            get_name(volume)
+            for volume in get_existing_objects(cluster, "persistentvolumes", volumes)
+            if _is_volume_cleanup_pending(volume)
         ]
-        names = [each.name for each in deletion_records]
-        return not left and not (
+        names = [record.name for record in deletion_records]
+        return not pending_volumes and not (
             names
             and get_existing_objects(
                 cluster, "configmaps", names, deletion_records[0].own_namespace
@@ -378,7 +383,7 @@ def _wait_until_discarded(
     except WaitTimeoutError:
         raise CountersignError(
             "The retained data is not yet deleted after two minutes. "
-            f"Remaining volumes: {', '.join(left) or 'none'}. "
+            f"Remaining volumes: {', '.join(pending_volumes) or 'none'}. "
             "Check that Countersign's operator and the storage driver are running. "
             "Then run the same command again. "
             "Do not delete the PersistentVolumes with kubectl, "

@@ -26,13 +26,13 @@ def list_entries_of_namespace(
     that an agent has changed. `history` must be the result of `read_history_of_names` for `name`.
     """
     history.check_readable()
-    own = []
+    entries = []
     for entry in history.list_stored_entries(history.scope):
         if entry.place.effective_namespace == name:
-            own.append(entry)
+            entries.append(entry)
         elif HistoryFilter().matches_name(name, entry) and not entry.is_cluster_copy:
             return []
-    return [entry for entry in own if not any(record.includes(entry) for record in remaining)]
+    return [entry for entry in entries if not any(record.includes(entry) for record in remaining)]
 
 
 def discard_history_entries(
@@ -49,23 +49,23 @@ def discard_history_entries(
     the change. Raises CountersignError.
     """
     reader = HistoryReader(cluster)
-    wanted = HistoryFilter(names=[name])
-    history = read_history_of_names(reader, wanted)
+    history_filter = HistoryFilter(names=[name])
+    history = read_history_of_names(reader, history_filter)
     stored = history.list_stored_entries(history.scope)
-    entries = match_entries(reader.store, history, wanted, stored)
+    entries = match_entries(reader.store, history, history_filter, stored)
     if only_secret_values:
-        entries = [entry for entry in entries if entry.place.qualified_resource == "secrets"]
+        entries = [entry for entry in entries if entry.place.is_secret]
     if not entries:
         raise CountersignError(
             f"The history has no Secret {name!a}. "
             "Check the name with `kubectl countersign changes`, and give it as NAMESPACE/NAME."
         )
-    what = ", ".join(sorted({each.place.display_name for each in entries}))
+    subject = ", ".join(sorted({entry.place.display_name for entry in entries}))
     if objects := _list_objects_of_definitions(reader, history, entries):
         entries += objects
-        what += ", and of its objects"
+        subject += ", and of its objects"
     confirm_and_delete_entries(
-        cluster, terminal, entries, name, what, yes=yes, only_secret_values=only_secret_values
+        cluster, terminal, entries, name, subject, yes=yes, only_secret_values=only_secret_values
     )
     return 0
 
@@ -86,7 +86,7 @@ def confirm_and_delete_entries(
     terminal: Terminal,
     entries: Sequence[HistoryEntry],
     name: str,
-    what: str,
+    subject: str,
     *,
     yes: bool,
     only_secret_values: bool = False,
@@ -94,7 +94,7 @@ def confirm_and_delete_entries(
     """Deletes the entries once the user has typed `name` to confirm. Raises CountersignError."""
     terminal.print_line(
         style_bold(
-            f"Permanently delete the recorded previous versions of {what} "
+            f"Permanently delete the recorded previous versions of {subject} "
             f"(history entries: {len(entries)}). Live objects are not affected."
         )
     )
@@ -137,7 +137,7 @@ def delete_entries(
                 if not (error.is_not_found or (is_collected and error.is_forbidden)):
                     raise
 
-    calls = [partial(delete_entry, each) for each in entries if each.name in history.stored]
+    calls = [partial(delete_entry, entry) for entry in entries if entry.name in history.stored]
     # Try one entry first: where discarding requires approval, each denial opens a change request.
     for batch in filter(None, (calls[:1], calls[1:])):
         run_concurrently(*batch)

@@ -28,13 +28,13 @@ def choose_disk(
         "The newest may be an empty one that a tool created."
     )
     terminal.print_table(
-        ("VOLUME", "SIZE", "CREATED", "PVC DELETED"), [_build_row(each, now) for each in disks]
+        ("VOLUME", "SIZE", "CREATED", "PVC DELETED"), [_build_row(disk, now) for disk in disks]
     )
     answer = ""
     if may_ask:
         with suppress(NoTerminalError):
             answer = terminal.prompt("Which one? Type the name of its volume: ")
-    chosen = next((each for each in disks if each.name == answer), None)
+    chosen = next((disk for disk in disks if disk.name == answer), None)
     if chosen is None:
         raise CountersignError(
             f"Nothing was changed. To choose a disk, run: {format_command(command, 'VOLUME')}"
@@ -43,7 +43,7 @@ def choose_disk(
     return chosen
 
 
-def _build_row(disk: Disk, now: datetime) -> tuple[str, str, str, str]:
+def _build_row(disk: Disk, now: datetime) -> Sequence[str]:
     created = parse_optional_time(get_string(disk.volume, "metadata", "creationTimestamp"))
     deleted = get_release_time(disk.volume) or disk.record.approved
     age = f"{format_short_duration(now - created)} ago" if created else "unknown"

@@ -32,9 +32,9 @@ from countersign.kube.words import format_truncated_list
 
 
 def check_undo(objects: ClusterObjects) -> Iterator[Finding]:
-    store = get_history_namespace(objects.own_namespace)
-    yield from check_agents_reading_secret_history(objects.identities, store)
-    yield from check_history_writable(objects.environments, store)
+    history_namespace = get_history_namespace(objects.own_namespace)
+    yield from check_agents_reading_secret_history(objects.identities, history_namespace)
+    yield from check_history_writable(objects.environments, history_namespace)
     yield from check_reach_of_recorded_deletions(objects)
     yield from check_terminating_volumes(objects)
     if warning := check_recorded_namespaces_retain_volumes(objects):
@@ -152,9 +152,9 @@ def recommend_retaining_volumes(
     environments: Sequence[JsonObject], service_accounts: Sequence[JsonObject]
 ) -> Iterator[Finding]:
     """Warns if a GitOps tool is installed, and no environment has `retainVolumes: Always`."""
-    if any(read_environment(each).retain_volumes == "Always" for each in environments):
+    if any(read_environment(document).retain_volumes == "Always" for document in environments):
         return
-    tools = {identify_gitops_tool(get_name(each)) for each in service_accounts} - {""}
+    tools = {identify_gitops_tool(get_name(account)) for account in service_accounts} - {""}
     if tools:
         yield Finding(
             FindingState.CHECK,

@@ -25,7 +25,7 @@ from countersign.kube import durations
 from countersign.kube.clock import SystemClock
 
 _DEFAULT_WAIT: Final = timedelta(minutes=5)
-_ANSWERS: Final = ("-y", "--yes", "--privileged", "--finish-deletions", "--accept-loss")
+_ANSWER_FLAGS: Final = ("-y", "--yes", "--privileged", "--finish-deletions", "--accept-loss")
 _EXAMPLES: Final = """\
   {program} undo --by kiro --since 2h    undo everything that this agent deleted or changed
   {program} undo change-3f9a1c0b77d2     undo one change that `changes` lists
@@ -54,7 +54,7 @@ def _build_parser() -> argparse.ArgumentParser:
         "a change request, a retained volume, or names from `changes`",
     )
     add_history_filter_flags(parser)
-    for names, does in (
+    for names, help_text in (
         (["-y", "--yes"], "apply the plan without asking for confirmation"),
         (
             ["--all-deletions"],
@@ -83,7 +83,7 @@ def _build_parser() -> argparse.ArgumentParser:
             "and exit with 1 if the same command with --yes would fail",
         ),
     ):
-        parser.add_argument(*names, action="store_true", help=does)
+        parser.add_argument(*names, action="store_true", help=help_text)
     parser.add_argument(
         "--except",
         dest="without",
@@ -142,8 +142,8 @@ def undo_command(arguments: Sequence[str]) -> int:
         namespace = options.namespace or ""
         recorded = RecordedNames(cluster, namespace)
         names = join_printed_names(options.name, recorded.are_two_names)
-        choice = HistoryFilter(options.by or "", options.since, namespace, names)
-        if not any(choice):
+        history_filter = HistoryFilter(options.by or "", options.since, namespace, names)
+        if not any(history_filter):
             print_restorable_deletions(
                 CachingClient(cluster), terminal, now, list_all=options.list_all
             )
@@ -151,10 +151,14 @@ def undo_command(arguments: Sequence[str]) -> int:
         from countersign.cli.commands.suspended_agents import build_unsuspended_agent_warnings  # noqa: PLC0415  # Imported lazily for a fast start
         from countersign.features.undo.cli.run import undo_changes  # noqa: PLC0415  # Likewise
 
-        for hint in build_unsuspended_agent_warnings(cluster, choice.by) if choice.by else ():
+        for hint in (
+            build_unsuspended_agent_warnings(cluster, history_filter.by)
+            if history_filter.by
+            else ()
+        ):
             terminal.print_line(hint)
         flags = {key: value for key, value in vars(options).items() if key in UndoOptions._fields}
-        return undo_changes(cluster, terminal, choice, now, UndoOptions(**flags))
+        return undo_changes(cluster, terminal, history_filter, now, UndoOptions(**flags))
 
 
 def _drop_answers(arguments: Sequence[str]) -> list[str]:
@@ -166,7 +170,7 @@ def _drop_answers(arguments: Sequence[str]) -> list[str]:
         del words[start : start + 2]
         if words[start:] and is_one_name(value, words[start]):
             del words[start]
-    return [word for word in words if word not in _ANSWERS and not word.startswith("--allow=")]
+    return [word for word in words if word not in _ANSWER_FLAGS and not word.startswith("--allow=")]
 
 
 def _parse_arguments(

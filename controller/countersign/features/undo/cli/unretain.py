@@ -40,7 +40,7 @@ def unretain_command(arguments: Sequence[str]) -> int:
     )
     options = parser.parse_args(arguments)
     cluster = build_kubectl(options)
-    command = shlex.join(["unretain", *(each for each in arguments if each not in ("-y", "--yes"))])
+    command = shlex.join(["unretain", *(word for word in arguments if word not in ("-y", "--yes"))])
     with explain_permission_errors(cluster, command):
         return unretain_bound_volumes(cluster, Terminal(), yes=options.yes)
 
@@ -92,11 +92,11 @@ def _list_uids_of_pvcs_in_use(cluster: KubectlClient) -> set[str]:
     A volume's phase does not show that: it is still Bound during such a deletion.
     """
     namespaces = list_objects(cluster, "namespaces")
-    terminating = {get_name(each) for each in namespaces if is_terminating(each)}
+    terminating = {get_name(namespace) for namespace in namespaces if is_terminating(namespace)}
     return {
-        get_uid(each)
-        for each in list_objects(cluster, "persistentvolumeclaims", "--all-namespaces")
-        if not is_terminating(each) and get_string(each, "metadata", "namespace") not in terminating
+        get_uid(pvc)
+        for pvc in list_objects(cluster, "persistentvolumeclaims", "--all-namespaces")
+        if not is_terminating(pvc) and get_string(pvc, "metadata", "namespace") not in terminating
     }
 
 

@@ -7,7 +7,7 @@ Countersign denies to agents (rbac/privileged_accounts.py). Everything here rais
 from collections import defaultdict
 from collections.abc import Mapping
 from functools import cached_property, partial
-from typing import Final
+from typing import Final, NamedTuple
 
 from countersign.api.names import API_VERSION
 from countersign.cache.store import ClusterCache, parse_or_raise
@@ -31,9 +31,14 @@ _COLLECTION_PATHS: Final = {
     **{
         each: f"/apis/{API_VERSION}/{each}" for each in ("agentidentities", "protectedenvironments")
     },
-    **{each: objects.build_rbac_path(each) for each in objects.COLLECTIONS},
+    **{plural: objects.build_rbac_path(plural) for plural in objects.COLLECTIONS},
 }
 _Collection = Mapping[tuple[str, str], JsonObject]
+
+
+class _ParsedRbac(NamedTuple):
+    roles: dict[RoleRef, tuple[PolicyRule, ...]]
+    bindings: list[Binding]
 
 
 class LiveAccess:
@@ -82,11 +87,11 @@ class LiveAccess:
         self, writes: Mapping[ObjectLocation, JsonObject], after: PrivilegedAccounts
     ) -> set[NamespacedName]:
         """Returns the ServiceAccounts that gain rules of a role privileged `after` the writes."""
-        held = self._collect_privileged_rules({}, after)
+        old_rules = self._collect_privileged_rules({}, after)
         return {
             account
             for (account, scope), rules in self._collect_privileged_rules(writes, after).items()
-            if not rules <= held[account, scope]
+            if not rules <= old_rules[account, scope]
         }
 
     def _collect_privileged_rules(
@@ -103,23 +108,25 @@ class LiveAccess:
                     rules[account, binding.namespace].update(roles.get(binding.role, ()))
         return rules
 
-    def _parse_rbac_after(
-        self, writes: Mapping[ObjectLocation, JsonObject]
-    ) -> tuple[dict[RoleRef, tuple[PolicyRule, ...]], list[Binding]]:
-        found = {plural: dict(self.get_objects(plural)) for plural in objects.COLLECTIONS}
+    def _parse_rbac_after(self, writes: Mapping[ObjectLocation, JsonObject]) -> _ParsedRbac:
+        documents = {plural: dict(self.get_objects(plural)) for plural in objects.COLLECTIONS}
         for place, document in writes.items():
-            found[place.resource][place.namespace, place.name] = document
+            documents[place.resource][place.namespace, place.name] = document
         roles = dict(
-            objects.parse_role(role) for plural in objects.ROLES for role in found[plural].values()
+            objects.parse_role(role)
+            for plural in objects.ROLES
+            for role in documents[plural].values()
         )
         # Kubernetes will copy the rules of a written ClusterRole into those that aggregate it.
-        cluster_roles = list(found["clusterroles"].values())
+        cluster_roles = list(documents["clusterroles"].values())
         if any(place.resource == "clusterroles" for place in writes):
             for whole in cluster_roles:
                 for part in list_parts(whole, cluster_roles)[1:]:
                     roles[RoleRef("", get_name(whole))] += objects.parse_role(part)[1]
-        bindings = [binding for plural in objects.BINDINGS for binding in found[plural].values()]
-        return roles, list(map(objects.parse_binding, bindings))
+        bindings = [
+            binding for plural in objects.BINDINGS for binding in documents[plural].values()
+        ]
+        return _ParsedRbac(roles, list(map(objects.parse_binding, bindings)))
 
     @cached_property
     def _collections(self) -> Mapping[str, _Collection]:

@@ -26,8 +26,8 @@ _MAX_LISTED: Final = 5
 def list_blocking_pods(cluster: KubectlClient, claim: ObjectLocation) -> list[str]:
     """Returns the scheduled pods that mount the PVC and are not stopping. Raises KubectlError."""
     pods = list_all_pages(cluster, claim._replace(resource="pods").collection_path)
-    mounting = (each for each in pods if mounts_claim(each, claim) and not is_terminating(each))
-    return [get_name(each) for each in mounting if get_string(each, "spec", "nodeName")]
+    mounting = (pod for pod in pods if mounts_claim(pod, claim) and not is_terminating(pod))
+    return [get_name(pod) for pod in mounting if get_string(pod, "spec", "nodeName")]
 
 
 def explain_awaited_pods(cluster: KubectlClient, documents: Iterable[JsonObject]) -> Iterator[str]:

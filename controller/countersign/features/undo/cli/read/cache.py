@@ -50,7 +50,7 @@ class CachingClient(LiveObjectCache):
     def __init__(self, cluster: KubectlClient) -> None:
         self._cluster = cluster
         self._answers: dict[str, JsonObject | KubectlError] = {}
-        self._known: dict[ObjectLocation, Present | Absent] = {}
+        self._objects: dict[ObjectLocation, Present | Absent] = {}
 
     def __getattr__(self, name: str) -> Any:
         return getattr(self._cluster, name)
@@ -79,56 +79,58 @@ class CachingClient(LiveObjectCache):
         self._list_large_kinds_in_cluster(places)
         self._list_large_kinds_in_namespaces(places)
         reads = [
-            partial(try_reading_collection, self, collection, wanted)
-            for collection, wanted in plan_reads(places)
-            if not self._known.keys() >= wanted
+            partial(try_reading_collection, self, read.collection, read.places)
+            for read in plan_reads(places)
+            if not self._objects.keys() >= read.places
         ]
         live: dict[ObjectLocation, Live] = {}
         for part in run_concurrently(*reads):
             live |= part
-        for place, found in live.items():
-            if not isinstance(found, Unreadable):
-                self._known.setdefault(place, found)
-        return {place: self._known.get(place) or live[place] for place in places}
+        for place, state in live.items():
+            if not isinstance(state, Unreadable):
+                self._objects.setdefault(place, state)
+        return {place: self._objects.get(place) or live[place] for place in places}
 
     def _list_large_kinds_in_cluster(self, places: Iterable[ObjectLocation]) -> None:
         """Caches objects of a large kind from a cluster-wide list, if many namespaces need it."""
         by_kind: dict[ObjectLocation, set[ObjectLocation]] = {}
-        for place in self._select_unknown_large(places):
+        for place in self._select_uncached_of_large_kinds(places):
             by_kind.setdefault(place._replace(namespace="", name=""), set()).add(place)
-        for kind, wanted in by_kind.items():
-            namespaces = {place.namespace for place in wanted}
-            if len(wanted) < _MIN_NAMES_IN_CLUSTER or len(namespaces) <= MAX_NAMESPACED_LISTS:
+        for kind, requested in by_kind.items():
+            namespaces = {place.namespace for place in requested}
+            if len(requested) < _MIN_NAMES_IN_CLUSTER or len(namespaces) <= MAX_NAMESPACED_LISTS:
                 continue
             with suppress(KubectlError):
                 # Skip the history, whose entries are ConfigMaps and Secrets too.
                 store = find_history_store(self).namespace
-                outside = {place for place in wanted if place.namespace != store}
-                self._list_briefly(kind, outside, fieldSelector=f"metadata.namespace!={store}")
+                outside = {place for place in requested if place.namespace != store}
+                self._list_few_pages(kind, outside, fieldSelector=f"metadata.namespace!={store}")
 
     def _list_large_kinds_in_namespaces(self, places: Iterable[ObjectLocation]) -> None:
         by_collection: dict[ObjectLocation, set[ObjectLocation]] = {}
-        for place in self._select_unknown_large(places):
+        for place in self._select_uncached_of_large_kinds(places):
             by_collection.setdefault(place._replace(name=""), set()).add(place)
         lists = [
-            partial(self._list_briefly, collection, wanted)
-            for collection, wanted in by_collection.items()
-            if len(wanted) >= _MIN_NAMES_IN_NAMESPACE
+            partial(self._list_few_pages, collection, requested)
+            for collection, requested in by_collection.items()
+            if len(requested) >= _MIN_NAMES_IN_NAMESPACE
         ]
         run_concurrently(*lists)
 
-    def _select_unknown_large(self, places: Iterable[ObjectLocation]) -> list[ObjectLocation]:
+    def _select_uncached_of_large_kinds(
+        self, places: Iterable[ObjectLocation]
+    ) -> list[ObjectLocation]:
         large = (place for place in places if place.qualified_resource in LARGE_KINDS)
-        return [place for place in large if place not in self._known]
+        return [place for place in large if place not in self._objects]
 
-    def _list_briefly(
-        self, collection: ObjectLocation, wanted: set[ObjectLocation], **parameters: str
+    def _list_few_pages(
+        self, collection: ObjectLocation, requested: set[ObjectLocation], **parameters: str
     ) -> None:
         """Caches the requested objects from a few pages. Only a complete list proves absence."""
         page_size = _FIRST_PAGE_SIZE
-        following = ""
-        for _ in range(ceil(len(wanted) / _NAMES_PER_PAGE)):
-            query = urlencode({"limit": page_size, **parameters, "continue": following})
+        continue_token = ""
+        for _ in range(ceil(len(requested) / _NAMES_PER_PAGE)):
+            query = urlencode({"limit": page_size, **parameters, "continue": continue_token})
             try:
                 page = self.send_raw_request("get", f"{collection.collection_path}?{query}")
             except KubectlError:
@@ -136,11 +138,11 @@ class CachingClient(LiveObjectCache):
             for document in list_items(page):
                 name = get_name(document)
                 place = collection._replace(namespace=get_namespace(document), name=name)
-                if place in wanted:
-                    self._known[place] = Present(document)
-            following = get_string(page, "metadata", "continue")
-            if not following:
-                for place in wanted:
-                    self._known.setdefault(place, Absent())
+                if place in requested:
+                    self._objects[place] = Present(document)
+            continue_token = get_string(page, "metadata", "continue")
+            if not continue_token:
+                for place in requested:
+                    self._objects.setdefault(place, Absent())
                 return
             page_size = min(ceil(page_size * _PAGE_BYTES / len(json.dumps(page))), _MAX_PAGE_SIZE)

@@ -60,7 +60,7 @@ def _find_definitions_of_lost_owners(
         if root.place.qualified_resource == DEFINITIONS
         and (root.object_count is None or root.objects_lost)
     ]
-    orphans = [root for root in cascades.roots if root.owners and not root.author]
+    orphans = [root for root in cascades.roots if root.owners and root.is_by_kubernetes]
     orphans = _select_near(orphans, uncopied)
     if not orphans:
         return {}
@@ -73,7 +73,7 @@ def _find_definitions_of_lost_owners(
     for change in reader.load_bodies(history, orphans):
         for owner in get_list(change.body, "object", "metadata", "ownerReferences"):
             uid = get_string(owner, "uid")
-            nearby = _select_near(by_kind[identify_owner(owner)[0]], [change.entry])
+            nearby = _select_near(by_kind[identify_owner(owner).kind], [change.entry])
             if nearby and uid not in cascades.deletions:
                 definitions[uid] = min(
                     nearby, key=lambda entry: abs(entry.at - change.entry.at)
@@ -140,7 +140,7 @@ def select_executed_entries(
 ) -> list[HistoryEntry]:
     """Returns the deletions, except the attempts that their objects are known to have survived."""
     live = try_reading_live_objects(cluster, (entry.place for entry in entries)).values()
-    alive = {get_uid(found.document) for found in live if is_alive(found)}
+    alive = {get_uid(state.document) for state in live if is_alive(state)}
     return [entry for entry in entries if entry.uid not in alive]
 
 
@@ -187,13 +187,13 @@ def name_requester(entry: HistoryEntry) -> str:
 def is_by_controller(entry: HistoryEntry) -> bool:
     """Whether a built-in controller made the change, or a ServiceAccount that is no agent."""
     is_account = entry.username.startswith("system:serviceaccount:")
-    return not entry.author or (is_account and not entry.agents)
+    return entry.is_by_kubernetes or (is_account and not entry.agents)
 
 
 def is_housekeeping(entry: HistoryEntry) -> bool:
     """Whether Kubernetes has deleted one of the objects that it replaces under new names."""
-    is_by_kubernetes = not entry.author or entry.username.startswith(_BUILT_IN_ACCOUNTS)
-    return is_by_kubernetes and entry.place.qualified_resource in RECREATED_BY_CONTROLLERS
+    is_by_system = entry.is_by_kubernetes or entry.username.startswith(_BUILT_IN_ACCOUNTS)
+    return is_by_system and entry.place.qualified_resource in RECREATED_BY_CONTROLLERS
 
 
 def format_all_deletions_flags(entries: Sequence[HistoryEntry]) -> str:

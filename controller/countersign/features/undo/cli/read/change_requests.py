@@ -47,19 +47,19 @@ def list_approved_requests(
     if not namespaces:
         return []
     try:
-        found = list(list_all_pages(cluster, _PATH, fieldSelector="status.outcome=Approved"))
+        documents = list(list_all_pages(cluster, _PATH, fieldSelector="status.outcome=Approved"))
     except KubectlError:
         return []
-    requests = map(parse_change_request_view, found)
+    requests = map(parse_change_request_view, documents)
     return [request for request in requests if request.target.namespace in namespaces]
 
 
 def list_executed_requests(cluster: KubectlClient) -> list[RequestView]:
     """Returns the requests whose outcome is Executed. Raises KubectlError."""
     try:
-        found = list(list_all_pages(cluster, _PATH, fieldSelector="status.outcome=Executed"))
+        documents = list(list_all_pages(cluster, _PATH, fieldSelector="status.outcome=Executed"))
     except KubectlError as error:
         if not error.is_forbidden:
             raise
         return []
-    return list(map(parse_change_request_view, found))
+    return list(map(parse_change_request_view, documents))

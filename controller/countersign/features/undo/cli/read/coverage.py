@@ -53,26 +53,26 @@ def describe_gaps(gaps: Iterable[Gap]) -> list[str]:
     ordered = sorted(gaps)
     sentences = []
     for period in join_periods(Period(gap.start, gap.end) for gap in ordered):
-        own = [gap for gap in ordered if overlaps(gap, period)]
+        overlapping = [gap for gap in ordered if overlaps(gap, period)]
         end = "now" if period.end == FOREVER else format_time(period.end + timedelta(seconds=1))
-        causes = "; ".join(dict.fromkeys(gap.cause for gap in own))
-        if any(gap.cause in AMBIGUOUS_CAUSES for gap in own):
-            causes = f"either the API server was unavailable, or {causes}"
+        reasons = "; ".join(dict.fromkeys(gap.cause for gap in overlapping))
+        if any(gap.cause in AMBIGUOUS_CAUSES for gap in overlapping):
+            reasons = f"either the API server was unavailable, or {reasons}"
         sentences.append(
-            f"Deletions from {format_time(period.start)} to {end} may have no copy: {causes}."
+            f"Deletions from {format_time(period.start)} to {end} may have no copy: {reasons}."
         )
     return sentences
 
 
-def mention_gaps(context: Context, wanted: HistoryFilter) -> list[str]:
+def mention_gaps(context: Context, history_filter: HistoryFilter) -> list[str]:
     """Returns warnings about the latest gaps in the filter's namespace and time.
 
     No exit status depends on these warnings, so it does not wait for newer evidence.
     """
     if not context.reader.store.namespace:
         return [NO_HISTORY]
-    namespace = wanted.namespace or ANY_NAMESPACE
-    since = wanted.since or BEGINNING
+    namespace = history_filter.namespace or ANY_NAMESPACE
+    since = history_filter.since or BEGINNING
     try:
         coverage = read_coverage(context)
     except KubectlError as error:

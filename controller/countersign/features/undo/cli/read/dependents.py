@@ -2,6 +2,7 @@
 
 from collections.abc import Collection, Sequence
 from functools import cache, partial
+from typing import NamedTuple
 
 from countersign.cli.cluster.kubectl import KubectlClient, KubectlError, run_concurrently
 from countersign.features.undo.cli.read.kinds import ServedKinds
@@ -33,10 +34,16 @@ def read_owner(cluster: KubectlClient, namespace: str, reference: JsonObject) ->
     return next(iter(get_existing_objects(cluster, kind, [name], namespace)), {})
 
 
-def identify_owner(reference: JsonObject) -> tuple[str, str]:
-    """The owner's kind, such as `Deployment.apps`, and its name."""
+class OwnerName(NamedTuple):
+    kind: str
+    name: str
+
+
+def identify_owner(reference: JsonObject) -> OwnerName:
+    """Returns an ownerReference's kind with its group, such as `Deployment.apps`, and its name."""
     group = get_string(reference, "apiVersion").rpartition("/")[0]
-    return f"{get_string(reference, 'kind')}.{group}".rstrip("."), get_string(reference, "name")
+    kind = f"{get_string(reference, 'kind')}.{group}".rstrip(".")
+    return OwnerName(kind, get_string(reference, "name"))
 
 
 def find_owners_of_claims(
@@ -51,7 +58,7 @@ def find_owners_of_claims(
     uids: set[str] = set()
     try:
         listed = list_all_pages(cluster, claims.collection_path)
-        dependents = [each for each in listed if get_uid(each) not in ignored]
+        dependents = [claim for claim in listed if get_uid(claim) not in ignored]
         while dependents:
             dependent = dependents.pop()
             for owner in get_list(dependent, "metadata", "ownerReferences"):
@@ -71,21 +78,21 @@ def read_dependents(
 
     It lists every kind in their namespaces. Raises KubectlError.
     """
-    owned: dict[str, dict[ObjectLocation, JsonObject]] = {}
+    by_owner_uid: dict[str, dict[ObjectLocation, JsonObject]] = {}
 
     def index(collection: ObjectLocation) -> None:
         for document in list_all_pages(cluster, collection.collection_path):
             place = collection._replace(name=get_name(document))
             for uid in get_owner_uids(document):
-                owned.setdefault(uid, {})[place] = document
+                by_owner_uid.setdefault(uid, {})[place] = document
 
     kinds = ServedKinds(cluster).list_namespaced()
     for namespace in set(map(get_namespace, owners)):
         run_concurrently(*(partial(index, kind._replace(namespace=namespace)) for kind in kinds))
-    found: dict[ObjectLocation, JsonObject] = {}
+    owned: dict[ObjectLocation, JsonObject] = {}
     waiting = list(owners)
     while waiting:
-        dependents = owned.pop(get_uid(waiting.pop()), {})
-        found |= dependents
+        dependents = by_owner_uid.pop(get_uid(waiting.pop()), {})
+        owned |= dependents
         waiting += dependents.values()
-    return {place: each for place, each in found.items() if not is_ephemeral_object(place, each)}
+    return {place: item for place, item in owned.items() if not is_ephemeral_object(place, item)}

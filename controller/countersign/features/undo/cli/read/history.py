@@ -54,8 +54,8 @@ def build_scope_of_effects(namespaces: Iterable[str]) -> HistoryScope:
 
     A cluster-scoped object can own objects in every namespace.
     """
-    own = frozenset(namespaces)
-    return EVERYTHING if CLUSTER_SCOPE in own else HistoryScope(own)
+    names = frozenset(namespaces)
+    return EVERYTHING if CLUSTER_SCOPE in names else HistoryScope(names)
 
 
 def join_scopes(first: HistoryScope, second: HistoryScope) -> HistoryScope:

@@ -99,11 +99,11 @@ def is_name_of_object(name: str, location: ObjectLocation) -> bool:
     """Whether `name` is NAMESPACE/NAME or KIND/NAME of the object, or its name as printed."""
     if " " in name and is_printed_name_of(name, location):
         return True
-    kind, _, rest = name.partition("/")
+    kind, _, object_name = name.partition("/")
     word, _, group = kind.lower().partition(".")
     word = _KIND_SHORT_NAMES.get(word, word)
     return name == location.namespaced_name or (
-        rest == location.name
+        object_name == location.name
         and group in ("", location.group)
         and may_be_kind_of(word, location.resource)
     )

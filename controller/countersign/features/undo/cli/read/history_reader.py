@@ -10,7 +10,7 @@ import re
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from datetime import datetime
 from functools import cached_property
-from typing import Final
+from typing import Final, NamedTuple
 
 from countersign.api.names import ANNOTATION_ENVIRONMENTS, LABEL_HISTORY
 from countersign.cli.cluster.kubectl import KubectlClient, KubectlError
@@ -59,6 +59,11 @@ _CHANGE_NAME: Final = "(?:change-)?([0-9a-f]{12})"
 _RUN_NAME: Final = "undo-[0-9a-f]{12}"
 
 
+class _FinishedRun(NamedTuple):
+    undone: JsonObject
+    at: datetime | None
+
+
 class HistoryReader:
     """Reads entries and bodies. It remembers the sealed bodies, and which changes are undone."""
 
@@ -84,10 +89,10 @@ class HistoryReader:
         if history.scope.covers(scope):
             return history
         wider = join_scopes(history.scope, scope)
-        known = history.scope.namespaces
-        if wider.namespaces is None or known is None or history.scope != HistoryScope(known):
+        covered = history.scope.namespaces
+        if wider.namespaces is None or covered is None or history.scope != HistoryScope(covered):
             return self.read(wider)
-        missing = HistoryScope(wider.namespaces - known)
+        missing = HistoryScope(wider.namespaces - covered)
         return self._replace_part(history._replace(scope=wider), missing)
 
     def refresh(self, history: History, scope: HistoryScope) -> History:
@@ -99,10 +104,10 @@ class HistoryReader:
     def _replace_part(self, history: History, scope: HistoryScope) -> History:
         """Reads the scope, and returns the history with the result in place of that part."""
         part = self.read(scope)
-        rest = [stored for stored in history.stored.values() if not scope.includes(stored.entry)]
+        kept = [stored for stored in history.stored.values() if not scope.includes(stored.entry)]
         return build_history(
             history.scope,
-            [*rest, *part.stored.values()],
+            [*kept, *part.stored.values()],
             part.undone,
             history.invalid | part.invalid,
             history.denial or part.denial,
@@ -130,29 +135,31 @@ class HistoryReader:
         return list(stored.values()), invalid
 
     @cached_property
-    def _marks(self) -> list[tuple[JsonObject, datetime | None]]:
+    def _finished_runs(self) -> list[_FinishedRun]:
         """For each earlier run, the changes that it has undone, and when."""
-        marks = []
+        runs = []
         for marker in self._list("configmaps", f"{LABEL_FINISHED}=true"):
             body = decompress_body(get_string(marker, "binaryData", BODY_KEY))
             # The marker's header has the time of the user's machine, which may be wrong.
             at = parse_optional_time(get_string(marker, "metadata", "creationTimestamp"))
-            marks.append((get_mapping(body, "undone"), at))
-        return marks
+            runs.append(_FinishedRun(get_mapping(body, "undone"), at))
+        return runs
 
     def was_undone_before(self, entry: HistoryEntry, time: datetime) -> bool:
         latest = time.replace(microsecond=0)  # A creationTimestamp has whole seconds.
-        return any(entry.name in marked and at and at < latest for marked, at in self._marks)
+        return any(
+            entry.name in undone and at and at < latest for undone, at in self._finished_runs
+        )
 
     @cached_property
     def _undone(self) -> Mapping[str, Sequence[str]]:
         """The value of `History.undone`. A field stays open only if no run has reverted it."""
         undone: dict[str, list[str]] = {}
-        for marked, _ in self._marks:
-            for name in marked:
-                left = list(get_list(marked, name))
-                earlier = undone.setdefault(name, left)
-                undone[name] = [field for field in left if field in earlier]
+        for run in self._finished_runs:
+            for name in run.undone:
+                open_fields = list(get_list(run.undone, name))
+                earlier = undone.setdefault(name, open_fields)
+                undone[name] = [field for field in open_fields if field in earlier]
         return undone
 
     def list_always_recorded(self) -> list[HistoryEntry]:
@@ -222,7 +229,7 @@ class HistoryReader:
         changes = []
         for entry in entries:
             packed = self._sealed_bodies.get(entry.name, history.stored[entry.name].packed_body)
-            changes.append(_open_entry(entry, packed, why_missing))
+            changes.append(_unpack_body(entry, packed, why_missing))
         return changes
 
     def _read_sealed_bodies(self, entries: Sequence[HistoryEntry]) -> None:
@@ -285,7 +292,7 @@ def _select_in_batches(label: str, values: Sequence[str]) -> Iterator[str]:
         yield f"{label} in ({','.join(values[start : start + _MAX_NAMES_PER_SELECTOR])})"
 
 
-def _open_entry(entry: HistoryEntry, packed: str, why_missing: str) -> RecordedChange:
+def _unpack_body(entry: HistoryEntry, packed: str, why_missing: str) -> RecordedChange:
     if not packed:
         return RecordedChange(entry._replace(lost=entry.lost or why_missing), {})
     body = decompress_body(packed)

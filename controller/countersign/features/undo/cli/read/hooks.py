@@ -22,14 +22,14 @@ def find_cleanups(
 ) -> set[HistoryEntry]:
     """Returns the deletions of finished hooks and of temporary objects. Raises KubectlError."""
 
-    def list_labels(entry: HistoryEntry) -> set[str]:
-        return {row.temporary_label for row in find_add_ons(entry.place, {})} - {""}
+    def list_temporary_labels(entry: HistoryEntry) -> set[str]:
+        return {add_on.temporary_label for add_on in find_add_ons(entry.place, {})} - {""}
 
     cleanups = find_finished_hooks(reader, history, deletions)
-    candidates = [entry for entry in deletions if entry.owners and list_labels(entry)]
+    candidates = [entry for entry in deletions if entry.owners and list_temporary_labels(entry)]
     for change in reader.load_bodies(history, candidates):
         labels = get_mapping(change.body, "object", "metadata", "labels")
-        if list_labels(change.entry).intersection(labels):
+        if list_temporary_labels(change.entry).intersection(labels):
             cleanups.add(change.entry)
     return cleanups
 

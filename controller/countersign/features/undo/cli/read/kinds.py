@@ -7,7 +7,7 @@ import re
 from collections.abc import Callable, Iterator
 from contextlib import suppress
 from functools import cache, partial
-from typing import Final
+from typing import Final, NamedTuple
 
 from countersign.api.built_in_groups import is_metrics_group
 from countersign.cli.cluster.kubectl import KubectlClient, KubectlError, run_concurrently
@@ -17,6 +17,11 @@ from countersign.features.undo.history.kinds import would_creation_start_backup_
 from countersign.kube.document import JsonObject, get_list, get_string
 
 _NAME: Final = "[a-z0-9][-.a-z0-9]{0,252}"
+
+
+class _ServedResource(NamedTuple):
+    collection: ObjectLocation
+    api_resource: JsonObject
 
 
 class ServedKinds:
@@ -55,8 +60,8 @@ class ServedKinds:
                 return served._replace(name=name)
         except KubectlError:
             resource = guess_resource(kind)
-        if known := self._find_unserved(group, kind, namespace):
-            return known._replace(version=version, name=name)
+        if unserved := self._find_unserved(group, kind, namespace):
+            return unserved._replace(version=version, name=name)
         place = ObjectLocation(group, version, resource, namespace, name)
         self._without_plural.add(place.qualified_resource)
         return place
@@ -120,9 +125,7 @@ class ServedKinds:
             calls.append(partial(add, group, get_string(described, "preferredVersion", "version")))
         run_concurrently(*calls)
 
-    def _list_resources(
-        self, group: str, version: str
-    ) -> Iterator[tuple[ObjectLocation, JsonObject]]:
+    def _list_resources(self, group: str, version: str) -> Iterator[_ServedResource]:
         """Yields the group's resources: in `version`, then in all versions, the preferred first."""
         if not re.fullmatch(f"({_NAME})?/({_NAME})?", f"{group}/{version}"):
             return
@@ -134,13 +137,11 @@ class ServedKinds:
         for other in get_list(self._read(group, f"/apis/{group}"), "versions"):
             yield from self._list_version(group, get_string(other, "version"))
 
-    def _list_version(
-        self, group: str, version: str
-    ) -> Iterator[tuple[ObjectLocation, JsonObject]]:
+    def _list_version(self, group: str, version: str) -> Iterator[_ServedResource]:
         root = ObjectLocation(group, version, "", "", "")
         for resource in get_list(self._read(group, root.collection_path.rstrip("/")), "resources"):
             if "/" not in resource["name"]:
-                yield root._replace(resource=resource["name"]), resource
+                yield _ServedResource(root._replace(resource=resource["name"]), resource)
 
     def _read(self, group: str, path: str) -> JsonObject:
         if path not in self._documents:
@@ -158,12 +159,12 @@ class ServedKinds:
 
 def _read_document(cluster: KubectlClient, path: str) -> JsonObject:
     try:
-        found: JsonObject = cluster.send_raw_request("get", path)
+        document: JsonObject = cluster.send_raw_request("get", path)
     except KubectlError as error:
         if not error.is_not_found:
             raise
         return {}
-    return found
+    return document
 
 
 _read_document_once: Final = cache(_read_document)

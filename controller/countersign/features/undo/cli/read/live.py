@@ -7,7 +7,7 @@ is an `ObjectLocation` without a name: one kind in one namespace, or in the whol
 from abc import ABC, abstractmethod
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from functools import partial
-from typing import Final
+from typing import Final, NamedTuple
 from urllib.parse import urlencode
 
 from countersign.api.names import LABEL_KEPT
@@ -55,12 +55,12 @@ class LiveObjectCache(ABC):
 def get_object_or_empty(cluster: KubectlClient, path: str) -> JsonObject:
     """Returns the object, or {} if it or its kind does not exist. Raises KubectlError."""
     try:
-        found: JsonObject = cluster.send_raw_request("get", path)
+        document: JsonObject = cluster.send_raw_request("get", path)
     except KubectlError as error:
         if error.is_not_found:
             return {}
         raise
-    return found
+    return document
 
 
 def list_all_pages(
@@ -78,12 +78,12 @@ def list_all_pages(
 
 
 def _list_served_kind(cluster: KubectlClient, path: str, **parameters: str) -> Iterator[JsonObject]:
-    following = ""
+    continue_token = ""
     while True:
-        query = urlencode({"limit": _PAGE_SIZE, **parameters, "continue": following})
+        query = urlencode({"limit": _PAGE_SIZE, **parameters, "continue": continue_token})
         page = cluster.send_raw_request("get", f"{path}?{query}")
         yield from list_items(page)
-        if not (following := get_string(page, "metadata", "continue")):
+        if not (continue_token := get_string(page, "metadata", "continue")):
             return
 
 
@@ -99,9 +99,9 @@ def list_items(page: JsonObject) -> Iterator[JsonObject]:
 def read_live_objects(cluster: KubectlClient, places: Iterable[ObjectLocation]) -> LiveObjects:
     """Returns each object's state. Raises KubectlError for any failed read except a denied one."""
     live = try_reading_live_objects(cluster, places)
-    for place, found in live.items():
-        if is_server_error(found):
-            raise KubectlError(f"Cannot read {place.display_name}: {found.error}")
+    for place, state in live.items():
+        if is_server_error(state):
+            raise KubectlError(f"Cannot read {place.display_name}: {state.error}")
     return live
 
 
@@ -118,9 +118,12 @@ def try_reading_live_objects(
     return live
 
 
-def plan_reads(
-    places: Iterable[ObjectLocation],
-) -> Iterator[tuple[ObjectLocation, set[ObjectLocation]]]:
+class PlannedRead(NamedTuple):
+    collection: ObjectLocation
+    places: set[ObjectLocation]
+
+
+def plan_reads(places: Iterable[ObjectLocation]) -> Iterator[PlannedRead]:
     """Groups the objects into as few requests as is efficient, and yields one group for each."""
     kinds: dict[ObjectLocation, dict[str, set[ObjectLocation]]] = {}
     for place in places:
@@ -131,44 +134,44 @@ def plan_reads(
         is_large = kind.qualified_resource in LARGE_KINDS
         if len(by_namespace) > MAX_NAMESPACED_LISTS and not is_large:
             collections = {"": set[ObjectLocation]().union(*by_namespace.values())}
-        for namespace, wanted in collections.items():
+        for namespace, requested in collections.items():
             collection = kind._replace(namespace=namespace)
-            if is_large and len(wanted) <= _MAX_LARGE_GETS:
-                yield from ((collection, {place}) for place in wanted)
+            if is_large and len(requested) <= _MAX_LARGE_GETS:
+                yield from (PlannedRead(collection, {place}) for place in requested)
             else:
-                yield collection, wanted
+                yield PlannedRead(collection, requested)
 
 
 def try_reading_collection(
-    cluster: KubectlClient, collection: ObjectLocation, wanted: set[ObjectLocation]
+    cluster: KubectlClient, collection: ObjectLocation, places: set[ObjectLocation]
 ) -> LiveObjects:
     try:
-        documents = read_collection(cluster, collection, wanted)
+        documents = read_collection(cluster, collection, places)
     except KubectlError as error:
-        if error.is_forbidden and not collection.namespace and min(wanted).namespace:
-            return _try_reading_each_namespace(cluster, wanted)
-        return dict.fromkeys(wanted, Unreadable(error))
-    by_name = {(get_namespace(found), get_name(found)): Present(found) for found in documents}
-    return {place: by_name.get((place.namespace, place.name), Absent()) for place in wanted}
+        if error.is_forbidden and not collection.namespace and min(places).namespace:
+            return _try_reading_each_namespace(cluster, places)
+        return dict.fromkeys(places, Unreadable(error))
+    by_name = {(get_namespace(item), get_name(item)): Present(item) for item in documents}
+    return {place: by_name.get((place.namespace, place.name), Absent()) for place in places}
 
 
-def _try_reading_each_namespace(cluster: KubectlClient, wanted: set[ObjectLocation]) -> LiveObjects:
+def _try_reading_each_namespace(cluster: KubectlClient, places: set[ObjectLocation]) -> LiveObjects:
     """Reads one namespace at a time, for a user who may not list the kind in the whole cluster."""
     collections: dict[ObjectLocation, set[ObjectLocation]] = {}
-    for place in wanted:
+    for place in places:
         collections.setdefault(place._replace(name=""), set()).add(place)
-    calls = [partial(try_reading_live_objects, cluster, own) for own in collections.values()]
+    calls = [partial(try_reading_live_objects, cluster, group) for group in collections.values()]
     return {place: found for part in run_concurrently(*calls) for place, found in part.items()}
 
 
 def read_collection(
-    cluster: KubectlClient, collection: ObjectLocation, wanted: set[ObjectLocation]
+    cluster: KubectlClient, collection: ObjectLocation, places: set[ObjectLocation]
 ) -> list[JsonObject]:
     """Returns the requested objects that exist, from one get or one list. Raises KubectlError."""
     try:
-        if len(wanted) == 1:
-            return [cluster.send_raw_request("get", min(wanted).api_path)]
-        names = {place.name for place in wanted}
+        if len(places) == 1:
+            return [cluster.send_raw_request("get", min(places).api_path)]
+        names = {place.name for place in places}
         listed = _list_served_kind(cluster, collection.collection_path)
         return [document for document in listed if get_name(document) in names]
     except KubectlError as error:
@@ -207,20 +210,20 @@ def get_existing_objects(
         listed = list_all_pages(cluster, kind.collection_path)
         return [document for document in listed if get_name(document) in names]
     paths = [kind._replace(name=name).api_path for name in names]
-    found = run_concurrently(*(partial(get_object_or_empty, cluster, path) for path in paths))
-    return list(filter(None, found))
+    documents = run_concurrently(*(partial(get_object_or_empty, cluster, path) for path in paths))
+    return list(filter(None, documents))
 
 
 def read_volumes(cluster: KubectlClient, names: Iterable[str]) -> Mapping[str, JsonObject]:
     """Returns the PersistentVolumes that exist, by name. Raises KubectlError."""
-    found = get_existing_objects(cluster, VOLUMES.resource, names)
-    return {get_name(each): each for each in found}
+    volumes = get_existing_objects(cluster, VOLUMES.resource, names)
+    return {get_name(volume): volume for volume in volumes}
 
 
 def list_retained_volumes(cluster: KubectlClient) -> Mapping[str, JsonObject]:
     """Returns the PersistentVolumes that Countersign retains for any reason, by name."""
-    found = list_all_pages(cluster, VOLUMES.collection_path, LABEL_KEPT)
-    return {get_name(volume): volume for volume in found}
+    volumes = list_all_pages(cluster, VOLUMES.collection_path, LABEL_KEPT)
+    return {get_name(volume): volume for volume in volumes}
 
 
 def read_username(cluster: KubectlClient) -> str:

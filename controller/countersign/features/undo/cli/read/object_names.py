@@ -32,13 +32,13 @@ class ObjectNames:
             is_plausible = re.fullmatch(_KIND, kind) and may_be_kind_of(kind, place.resource)
             if is_plausible and resource not in BUILT_IN_KINDS:
                 self._kinds[resource] = kind
-        self._groups = Counter(plural for _, plural in resources)
+        self._groups_per_plural = Counter(plural for _, plural in resources)
 
     def describe(self, place: ObjectLocation) -> str:
         kind = self._kinds.get((place.group, place.resource))
         if kind is None:
             return place.display_name
-        if self._groups[place.resource] > 1 or kind in BUILT_IN_KINDS.values():
+        if self._groups_per_plural[place.resource] > 1 or kind in BUILT_IN_KINDS.values():
             kind = f"{kind}.{place.group}"
         return sanitize_line(f"{kind} {place.namespaced_name}")
 
@@ -48,12 +48,12 @@ def is_printed_name_of(name: str, place: ObjectLocation) -> bool:
 
     `Service shop/web` never means a custom resource, since that is printed with its group.
     """
-    qualified, _, rest = name.partition(" ")
-    if rest != place.namespaced_name:
+    qualified_kind, _, namespaced_name = name.partition(" ")
+    if namespaced_name != place.namespaced_name:
         return False
     if name in (place.key, place.display_name):
         return True
-    kind, _, group = qualified.partition(".")
+    kind, _, group = qualified_kind.partition(".")
     if not may_be_kind_of(kind, place.resource):
         return False
     if group:

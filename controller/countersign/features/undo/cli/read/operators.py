@@ -118,11 +118,11 @@ class Operators:
                 accounts[account] = grants
         list_phases = cache(self._list_phases_of_pods)
 
-        def may_be_operator(account: tuple[str, str], found: HeldObject) -> bool:
-            if may_update(accounts[account], found, by_wildcard=False):
+        def may_be_operator(account: tuple[str, str], target: HeldObject) -> bool:
+            if may_update(accounts[account], target, by_wildcard=False):
                 return bool(list_phases(*account) - {"Succeeded", "Failed"})
-            is_new = now - found.since < _LONGEST_USUAL_FINALIZER
-            may_be_wildcard = is_new and may_update(accounts[account], found, by_wildcard=True)
+            is_new = now - target.since < _LONGEST_USUAL_FINALIZER
+            may_be_wildcard = is_new and may_update(accounts[account], target, by_wildcard=True)
             return may_be_wildcard and "Running" in list_phases(*account)
 
         try:

@@ -38,27 +38,27 @@ Live: TypeAlias = Present | Absent | Unreadable
 LiveObjects: TypeAlias = Mapping[ObjectLocation, Live]
 
 
-def is_deleted(found: Live) -> bool:
+def is_deleted(live: Live) -> bool:
     """Whether the object is known to be gone or terminating."""
-    if isinstance(found, Present):
-        return is_terminating(found.document)
-    return isinstance(found, Absent)
+    if isinstance(live, Present):
+        return is_terminating(live.document)
+    return isinstance(live, Absent)
 
 
-def is_alive(found: Live) -> TypeGuard[Present]:
+def is_alive(live: Live) -> TypeGuard[Present]:
     """Whether the object is known to exist, and is not terminating."""
-    return isinstance(found, Present) and not is_terminating(found.document)
+    return isinstance(live, Present) and not is_terminating(live.document)
 
 
-def is_server_error(found: Live | None) -> TypeGuard[Unreadable]:
-    return isinstance(found, Unreadable) and not found.is_denied
+def is_server_error(live: Live | None) -> TypeGuard[Unreadable]:
+    return isinstance(live, Unreadable) and not live.is_denied
 
 
-def get_document(found: Present | Absent) -> JsonObject:
+def get_document(live: Present | Absent) -> JsonObject:
     """Returns the live object, or {} if it is absent."""
-    return found.document if isinstance(found, Present) else {}
+    return live.document if isinstance(live, Present) else {}
 
 
 def select_present(live: LiveObjects) -> dict[ObjectLocation, JsonObject]:
     """Returns the objects that were found. An unreadable one is left out, but may still exist."""
-    return {place: found.document for place, found in live.items() if isinstance(found, Present)}
+    return {place: state.document for place, state in live.items() if isinstance(state, Present)}

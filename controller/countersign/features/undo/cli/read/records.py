@@ -108,9 +108,12 @@ def read_targets(cluster: KubectlClient, records: Sequence[DeletionRecord]) -> l
     return targets
 
 
-def try_reading_targets(
-    cluster: KubectlClient, records: Iterable[DeletionRecord]
-) -> tuple[list[JsonObject], dict[str, FailedRead]]:
+class TargetReads(NamedTuple):
+    targets: list[JsonObject]
+    failed: dict[str, FailedRead]
+
+
+def try_reading_targets(cluster: KubectlClient, records: Iterable[DeletionRecord]) -> TargetReads:
     """Returns the objects that have the targets' names, and the failed reads by record name."""
     by_kind: dict[ObjectLocation, list[DeletionRecord]] = {}
     for record in records:
@@ -127,4 +130,4 @@ def try_reading_targets(
             return ()
 
     found = run_concurrently(*(partial(read, kind) for kind in by_kind))
-    return list(chain.from_iterable(found)), failed
+    return TargetReads(list(chain.from_iterable(found)), failed)

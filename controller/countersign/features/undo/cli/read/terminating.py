@@ -104,7 +104,7 @@ class HeldObjectReader:
             if error.is_forbidden:
                 return []  # `list_behind_deletions` still finds those that the history knows.
             return [HeldObject(_ANYTHING, now, unreadable=Unreadable(error))]
-        return [found for found in held if found.is_doomed or found.since > after]
+        return [item for item in held if item.is_doomed or item.since > after]
 
     def list_behind_deletions(self, deletions: Iterable[HistoryEntry]) -> list[HeldObject]:
         """Returns the held objects for which these recorded deletions still wait.
@@ -116,13 +116,13 @@ class HeldObjectReader:
             if place := self._locate_if_it_may_wait(entry.place):
                 times[place] = entry.at
         held = []
-        for place, found in try_reading_live_objects(self._cluster, times).items():
-            if isinstance(found, Present):
-                held += self._list_behind([found.document])
-            elif isinstance(found, Unreadable):
-                is_hidden_definition = found.is_denied and place.qualified_resource == DEFINITIONS
+        for place, live in try_reading_live_objects(self._cluster, times).items():
+            if isinstance(live, Present):
+                held += self._list_behind([live.document])
+            elif isinstance(live, Unreadable):
+                is_hidden_definition = live.is_denied and place.qualified_resource == DEFINITIONS
                 if not is_hidden_definition:
-                    held.append(HeldObject(_locate_contents(place), times[place], unreadable=found))
+                    held.append(HeldObject(_locate_contents(place), times[place], unreadable=live))
         return held
 
     def _locate_if_it_may_wait(self, place: ObjectLocation) -> ObjectLocation | None:
@@ -130,7 +130,7 @@ class HeldObjectReader:
 
         It is also None if the kind is gone. Discovery shows that, and the version, to every user.
         """
-        if place.qualified_resource == "namespaces":
+        if place.is_namespace:
             return place
         contents = _locate_contents(place)
         if contents.group in BUILT_IN_GROUPS:
@@ -146,7 +146,7 @@ class HeldObjectReader:
     def list_awaited(self, documents: Iterable[JsonObject]) -> list[HeldObject]:
         """Returns the held objects for which these terminating objects are known to wait."""
         held = self._list_behind(documents)
-        return [found for found in held if not (found.is_doomed and found.unreadable)]
+        return [item for item in held if not (item.is_doomed and item.unreadable)]
 
     def _list_behind(self, documents: Iterable[JsonObject]) -> list[HeldObject]:
         """Returns the held objects among the documents, and behind those CRDs and namespaces."""
@@ -185,8 +185,8 @@ class HeldObjectReader:
             for kind in self._custom_kinds
             if kind.is_namespaced and kind.collection.qualified_resource not in remaining
         ]
-        for found in self._list_kinds(others, since):
-            held.append(found._replace(is_doomed=True) if found.unreadable else found)
+        for item in self._list_kinds(others, since):
+            held.append(item._replace(is_doomed=True) if item.unreadable else item)
         return held
 
     def _list_kinds(self, kinds: Iterable[CustomKind], since: datetime) -> list[HeldObject]:
@@ -224,7 +224,7 @@ class HeldObjectReader:
 
 
 def name_held_objects(held: Iterable[HeldObject]) -> list[str]:
-    return sorted({found.display_name for found in held})
+    return sorted({held_object.display_name for held_object in held})
 
 
 def _awaits_operator(document: JsonObject) -> bool:
@@ -253,7 +253,7 @@ def _has_failed(namespace: JsonObject) -> bool:
 
 def _locate_contents(place: ObjectLocation) -> ObjectLocation:
     """Returns the location of a CRD's or a namespace's objects, and otherwise `place` itself."""
-    if place.qualified_resource == "namespaces":
+    if place.is_namespace:
         return _ANYTHING._replace(namespace=place.name)
     return _locate_kind(place.name) if place.qualified_resource == DEFINITIONS else place
 
