@@ -141,13 +141,8 @@ def changes_command(arguments: Sequence[str]) -> int:
         recorded = RecordedNames(cluster, namespace)
         names = join_printed_names(options.names, recorded.are_two_names)
         history_filter = HistoryFilter(options.by or "", options.since, namespace, names)
-        show_changes(
-            cluster,
-            Terminal(),
-            history_filter,
-            SystemClock().now(),
-            output_format=options.output or "",
-        )
+        now = SystemClock().now()
+        show_changes(cluster, Terminal(), history_filter, now, output_format=options.output or "")
     return 0
 
 
@@ -321,9 +316,8 @@ def _summarize_history_time_range(
     since = render_time(history_filter.since) if history_filter.since else ""
     for pool in (DELETIONS, UPDATES):
         for agent, time in get_string_map(eviction_times, pool).items():
-            if time >= since and (
-                agent in reach or history_filter.by.casefold() in ("", agent.casefold())
-            ):
+            is_selected = agent in reach or history_filter.by.casefold() in ("", agent.casefold())
+            if time >= since and is_selected:
                 reach.setdefault(agent, {})[pool] = time
     return {agent: reach[agent] for agent in sorted(reach) if agent}
 
@@ -337,26 +331,25 @@ def _list_changed_fields(change: RecordedChange) -> list[str]:
 
 
 def _format_table_row(
-    changes_with_undo_status: Sequence[tuple[RecordedChange, str]],
-    now: datetime,
-    names: ObjectNames,
+    rows: Sequence[tuple[RecordedChange, str]], now: datetime, names: ObjectNames
 ) -> Sequence[str]:
-    entry = changes_with_undo_status[-1][0].entry
-    fields = sorted(
-        {name for each, _ in changes_with_undo_status for name in _list_changed_fields(each)}
-    )
-    age = format_short_duration(now - entry.at)
+    """Returns the cells for one object, from its changes and their verdicts, the oldest first."""
+    entries = [change.entry for change, _ in rows]
+    latest = entries[-1]
+    authors = dict.fromkeys(_name_author(entry) for entry in entries)
+    actions = dict.fromkeys(_describe_action(entry) for entry in entries)
+    fields: set[str] = set()
+    for change, _ in rows:
+        fields.update(_list_changed_fields(change))
     return (
-        entry.name,
-        age,
-        ", ".join(dict.fromkeys(_name_author(each.entry) for each, _ in changes_with_undo_status)),
-        ", ".join(
-            dict.fromkeys(_describe_action(each.entry) for each, _ in changes_with_undo_status)
-        ),
-        names.describe(entry.place),
-        str(len(changes_with_undo_status)),
-        _join_verdicts([verdict for _, verdict in changes_with_undo_status]),
-        format_truncated_list(fields, 2) if fields else "",
+        latest.name,
+        format_short_duration(now - latest.at),
+        ", ".join(authors),
+        ", ".join(actions),
+        names.describe(latest.place),
+        str(len(rows)),
+        _join_verdicts([verdict for _, verdict in rows]),
+        format_truncated_list(sorted(fields), 2) if fields else "",
     )
 
 
@@ -405,22 +398,20 @@ def _print_diff(
 
 
 def _build_diff(change: RecordedChange) -> list[str]:
-    entry = change.entry
-    sides = [
-        build_old_or_new_side_of_diff(get_list(change.body, "fields"), member)
-        for member in ("old", "new")
-    ]
+    place = change.entry.place
+    fields = get_list(change.body, "fields")
+    old = build_old_or_new_side_of_diff(fields, "old")
+    new = build_old_or_new_side_of_diff(fields, "new")
     if "object" in change.body:
-        sides[0] = build_restore_manifest(entry.place, change.body["object"])
-    for document, when in zip(sides, ("before", "after"), strict=True):
-        document.get("metadata", {}).get("annotations", {}).pop(LAST_APPLIED_ANNOTATION, None)
+        old = build_restore_manifest(place, change.body["object"])
+    for document, when in ((old, "before"), (new, "after")):
+        annotations = document.get("metadata", {}).get("annotations", {})
+        annotations.pop(LAST_APPLIED_ANNOTATION, None)
         # Mask a Secret's values, as `kubectl diff` does. Mask its annotations too, because tools
         # copy values into them.
-        if entry.place.is_secret:
-            for hidden in (
-                document.get("data", {}),
-                document.get("metadata", {}).get("annotations", {}),
-            ):
+        if place.is_secret:
+            for hidden in (document.get("data", {}), annotations):
                 hidden.update(dict.fromkeys(hidden, f"*** ({when})"))
-    before, after = (to_yaml([each]).splitlines() if each else [] for each in sides)
+    before = to_yaml([old]).splitlines() if old else []
+    after = to_yaml([new]).splitlines() if new else []
     return list(unified_diff(before, after, "before", "after", n=20, lineterm=""))

@@ -19,6 +19,7 @@ _POLL_SECONDS: Final = 0.5
 _POLLS_BEFORE_MESSAGE: Final = 4
 _POLLS_BETWEEN_EXPLANATIONS: Final = 10
 _MAX_POLLS: Final = 240
+_IMPERSONATION_FLAGS: Final = ("--as", "--as-group")
 
 
 class WaitTimeoutError(CountersignError):
@@ -88,8 +89,9 @@ def explain_permission_errors(cluster: KubectlClient, command: str) -> Iterator[
 
 def drop_impersonation(command: str) -> str:
     """Returns the command without `--as` and `--as-group`, which would limit an administrator."""
-    return shlex.join(
-        word
-        for before, word in pairwise(["", *shlex.split(command)])
-        if not {before, word.partition("=")[0]} & {"--as", "--as-group"}
-    )
+    kept = []
+    for previous, word in pairwise(["", *shlex.split(command)]):
+        is_flag = word.partition("=")[0] in _IMPERSONATION_FLAGS
+        if not is_flag and previous not in _IMPERSONATION_FLAGS:
+            kept.append(word)
+    return shlex.join(kept)

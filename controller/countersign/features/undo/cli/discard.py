@@ -96,10 +96,12 @@ def discard_command(arguments: Sequence[str]) -> int:
     options = parser.parse_args(arguments)
     reject_empty_value(parser, "NAME", options.name)
     reject_empty_value(parser, "--secret", options.secret)
-    if [bool(options.name), bool(options.secret), options.all].count(True) != 1:
+    given = [value for value in (options.name, options.secret, options.all) if value]
+    if len(given) != 1:
         parser.error("specify what to delete: exactly one of NAME, --secret and --all")
     cluster = build_kubectl(options)
-    command = shlex.join(["discard", *(word for word in arguments if word not in ("-y", "--yes"))])
+    without_yes = [word for word in arguments if word not in ("-y", "--yes")]
+    command = shlex.join(["discard", *without_yes])
     with cluster.share_login(), explain_permission_errors(cluster, command):
         if options.secret:
             return discard_history_entries(
@@ -300,7 +302,9 @@ def _find_shared_volumes(
     afterwards = [
         record._replace(is_discarded=True) if record in chosen else record for record in records
     ]
-    listed = {name for record in chosen for name in record.volume_names}
+    listed: set[str] = set()
+    for record in chosen:
+        listed.update(record.volume_names)
     shared = {}
     for name in sorted(listed & volumes.keys()):
         if other := find_record_outlasting_discard(afterwards, parse_volume(volumes[name]), now):
@@ -315,23 +319,22 @@ def _select_volumes(
     from countersign.api.retained_volumes import parse_volume  # noqa: PLC0415  # Imported lazily for a fast start
 
     record_names = {record.name for record in records}
-    listed = {
-        (each.name, uid) for record in records for each in record.volumes for uid in ("", each.uid)
-    }
+    listed = set()  # Pairs of a volume's name and the UID in its claimRef, which may be empty.
+    for record in records:
+        for recorded in record.volumes:
+            listed |= {(recorded.name, recorded.uid), (recorded.name, "")}
     selected = {}
     for name, document in volumes.items():
         volume = parse_volume(document)
         is_released = volume.phase != "Bound"
-        if is_released and (
-            volume.has_another_pvc or (volume.saved and volume.original_policy == "Retain")
-        ):
+        has_own_retain_policy = volume.saved and volume.original_policy == "Retain"
+        if is_released and (volume.has_another_pvc or has_own_retain_policy):
             continue  # It stays on Retain.
         if volume.advance:
             is_selected = is_released and (name, volume.claim_uid) in listed
         else:
-            is_selected = is_all or (
-                volume.retention is not None and volume.retention.record in record_names
-            )
+            retention = volume.retention
+            is_selected = is_all or (retention is not None and retention.record in record_names)
         if is_selected:
             selected[name] = document
     return selected
@@ -370,13 +373,13 @@ def _wait_until_discarded(
             for volume in get_existing_objects(cluster, "persistentvolumes", volumes)
             if _is_volume_cleanup_pending(volume)
         ]
+        if pending_volumes:
+            return False
+        if not deletion_records:
+            return True
         names = [record.name for record in deletion_records]
-        return not pending_volumes and not (
-            names
-            and get_existing_objects(
-                cluster, "configmaps", names, deletion_records[0].own_namespace
-            )
-        )
+        namespace = deletion_records[0].own_namespace
+        return not get_existing_objects(cluster, "configmaps", names, namespace)
 
     try:
         wait_until(terminal, is_discard_complete, "the retained data is deleted", "")
@@ -392,9 +395,8 @@ def _wait_until_discarded(
 
 
 def _is_volume_cleanup_pending(volume: JsonObject) -> bool:
-    return get_string(volume, "metadata", "labels", LABEL_KEPT) == "true" or get_string(
-        volume, "status", "phase"
-    ) in ("Released", "Failed")
+    is_retained = get_string(volume, "metadata", "labels", LABEL_KEPT) == "true"
+    return is_retained or get_string(volume, "status", "phase") in ("Released", "Failed")
 
 
 def _describe_recorded_objects(record: DeletionRecord) -> str:
@@ -407,5 +409,7 @@ def _describe_recorded_objects(record: DeletionRecord) -> str:
 
 
 def _describe_volume(volume: JsonObject) -> str:
-    claim = f"{get_string(volume, 'spec', 'claimRef', 'namespace')}/{get_string(volume, 'spec', 'claimRef', 'name')}"
-    return f"PVC {claim}, {get_string(volume, 'spec', 'capacity', 'storage')} (volume {get_name(volume)})"
+    namespace = get_string(volume, "spec", "claimRef", "namespace")
+    claim = get_string(volume, "spec", "claimRef", "name")
+    size = get_string(volume, "spec", "capacity", "storage")
+    return f"PVC {namespace}/{claim}, {size} (volume {get_name(volume)})"

@@ -98,15 +98,8 @@ def confirm_and_delete_entries(
             f"(history entries: {len(entries)}). Live objects are not affected."
         )
     )
-    if (
-        not yes
-        and prompt_user(
-            terminal,
-            f"These changes can then no longer be undone. To continue, type {name}: ",
-            "--yes",
-        )
-        != name
-    ):
+    question = f"These changes can then no longer be undone. To continue, type {name}: "
+    if not yes and prompt_user(terminal, question, "--yes") != name:
         raise CountersignError("Cancelled. Nothing was changed.")
     delete_entries(cluster, entries, only_secret_values=only_secret_values)
     terminal.print_line(
@@ -139,5 +132,6 @@ def delete_entries(
 
     calls = [partial(delete_entry, entry) for entry in entries if entry.name in history.stored]
     # Try one entry first: where discarding requires approval, each denial opens a change request.
-    for batch in filter(None, (calls[:1], calls[1:])):
-        run_concurrently(*batch)
+    for batch in (calls[:1], calls[1:]):
+        if batch:
+            run_concurrently(*batch)

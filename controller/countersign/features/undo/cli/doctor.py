@@ -174,18 +174,16 @@ def check_agents_reading_secret_history(
             bypass.is_cluster_wide or history_namespace in bypass.namespaces
         )
 
-    if names := [
-        get_name(each)
-        for each in identities
-        if any(map(can_read_history_secrets, read_agent(each).bypasses))
-    ]:
-        message = (
-            f"agent {format_truncated_list(names, MAX_NAMES_LISTED)} "
-            f"can read the recorded previous values of Secrets in namespace {history_namespace}."
-        )
+    names = []
+    for identity in identities:
+        bypasses = read_agent(identity).bypasses
+        if any(can_read_history_secrets(bypass) for bypass in bypasses):
+            names.append(get_name(identity))
+    if names:
         yield Finding(
             FindingState.CHECK,
-            message,
+            f"agent {format_truncated_list(names, MAX_NAMES_LISTED)} "
+            f"can read the recorded previous values of Secrets in namespace {history_namespace}.",
             "grant access to Secrets only with Roles in the agent's own namespaces: "
             f"{MANUAL}reference/change-history.md#where-entries-are-stored",
         )

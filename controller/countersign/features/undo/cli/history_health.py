@@ -29,12 +29,9 @@ def describe_invalid_entries(store: HistoryStore, history: History) -> str:
 
 def read_history_write_error(cluster: KubectlClient) -> str:
     """Returns the operator's message on why changes are not recorded, or "" if none can be read."""
+    path = f"{API_ROOT}/protectedenvironments/{DEFAULT_ENVIRONMENT}"
     try:
-        return _get_history_write_error(
-            cluster.send_raw_request(
-                "get", f"{API_ROOT}/protectedenvironments/{DEFAULT_ENVIRONMENT}"
-            )
-        )
+        return _get_history_write_error(cluster.send_raw_request("get", path))
     except KubectlError:
         return ""
 
@@ -44,12 +41,12 @@ def check_history_writable(
 ) -> Iterator[Finding]:
     """Yields a finding for `doctor` if the operator's latest test write has failed."""
     for environment in environments:
-        if get_name(environment) == DEFAULT_ENVIRONMENT and (
-            fault := _get_history_write_error(environment)
-        ):
+        if get_name(environment) != DEFAULT_ENVIRONMENT:
+            continue
+        if message := _get_history_write_error(environment):
             yield Finding(
                 FindingState.CHECK,
-                fault,
+                message,
                 f"exempt Countersign and its namespace {history_namespace} "
                 "from the policy or quota named above.",
             )

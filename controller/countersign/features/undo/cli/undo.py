@@ -151,12 +151,9 @@ def undo_command(arguments: Sequence[str]) -> int:
         from countersign.cli.commands.suspended_agents import build_unsuspended_agent_warnings  # noqa: PLC0415  # Imported lazily for a fast start
         from countersign.features.undo.cli.run import undo_changes  # noqa: PLC0415  # Likewise
 
-        for hint in (
-            build_unsuspended_agent_warnings(cluster, history_filter.by)
-            if history_filter.by
-            else ()
-        ):
-            terminal.print_line(hint)
+        if history_filter.by:
+            for warning in build_unsuspended_agent_warnings(cluster, history_filter.by):
+                terminal.print_line(warning)
         flags = {key: value for key, value in vars(options).items() if key in UndoOptions._fields}
         return undo_changes(cluster, terminal, history_filter, now, UndoOptions(**flags))
 

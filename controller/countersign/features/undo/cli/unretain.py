@@ -40,7 +40,8 @@ def unretain_command(arguments: Sequence[str]) -> int:
     )
     options = parser.parse_args(arguments)
     cluster = build_kubectl(options)
-    command = shlex.join(["unretain", *(word for word in arguments if word not in ("-y", "--yes"))])
+    without_yes = [word for word in arguments if word not in ("-y", "--yes")]
+    command = shlex.join(["unretain", *without_yes])
     with explain_permission_errors(cluster, command):
         return unretain_bound_volumes(cluster, Terminal(), yes=options.yes)
 

@@ -28,9 +28,8 @@ from countersign.rbac.privileged_accounts import (
 
 _COLLECTION_PATHS: Final = {
     "namespaces": "/api/v1/namespaces",
-    **{
-        each: f"/apis/{API_VERSION}/{each}" for each in ("agentidentities", "protectedenvironments")
-    },
+    "agentidentities": f"/apis/{API_VERSION}/agentidentities",
+    "protectedenvironments": f"/apis/{API_VERSION}/protectedenvironments",
     **{plural: objects.build_rbac_path(plural) for plural in objects.COLLECTIONS},
 }
 _Collection = Mapping[tuple[str, str], JsonObject]
@@ -77,10 +76,9 @@ class LiveAccess:
         self, writes: Mapping[ObjectLocation, JsonObject]
     ) -> PrivilegedAccounts:
         """Returns who is privileged once the roles and bindings in `writes` are written."""
+        roles, bindings = self._parse_rbac_after(writes)
         return find_privileged_accounts_for_environments(
-            *self._parse_rbac_after(writes),
-            self.snapshot.identities.values(),
-            self.snapshot.environments.values(),
+            roles, bindings, self.snapshot.identities.values(), self.snapshot.environments.values()
         )
 
     def find_accounts_with_new_rules(
@@ -112,21 +110,20 @@ class LiveAccess:
         documents = {plural: dict(self.get_objects(plural)) for plural in objects.COLLECTIONS}
         for place, document in writes.items():
             documents[place.resource][place.namespace, place.name] = document
-        roles = dict(
-            objects.parse_role(role)
-            for plural in objects.ROLES
-            for role in documents[plural].values()
-        )
+        roles: dict[RoleRef, tuple[PolicyRule, ...]] = {}
+        for plural in objects.ROLES:
+            roles.update(objects.parse_role(role) for role in documents[plural].values())
         # Kubernetes will copy the rules of a written ClusterRole into those that aggregate it.
         cluster_roles = list(documents["clusterroles"].values())
         if any(place.resource == "clusterroles" for place in writes):
             for whole in cluster_roles:
                 for part in list_parts(whole, cluster_roles)[1:]:
-                    roles[RoleRef("", get_name(whole))] += objects.parse_role(part)[1]
-        bindings = [
-            binding for plural in objects.BINDINGS for binding in documents[plural].values()
-        ]
-        return _ParsedRbac(roles, list(map(objects.parse_binding, bindings)))
+                    _, rules = objects.parse_role(part)
+                    roles[RoleRef("", get_name(whole))] += rules
+        bindings = []
+        for plural in objects.BINDINGS:
+            bindings += [objects.parse_binding(binding) for binding in documents[plural].values()]
+        return _ParsedRbac(roles, bindings)
 
     @cached_property
     def _collections(self) -> Mapping[str, _Collection]:
@@ -134,12 +131,11 @@ class LiveAccess:
             listed = list_all_pages(self._cluster, path)
             return {(get_namespace(document), get_name(document)): document for document in listed}
 
+        calls = [partial(list_collection, path) for path in _COLLECTION_PATHS.values()]
         try:
-            found = run_concurrently(
-                *(partial(list_collection, path) for path in _COLLECTION_PATHS.values())
-            )
+            collections = run_concurrently(*calls)
         except KubectlError as error:
             if not error.is_forbidden:
                 raise
             return {}
-        return dict(zip(_COLLECTION_PATHS, found, strict=True))
+        return dict(zip(_COLLECTION_PATHS, collections, strict=True))

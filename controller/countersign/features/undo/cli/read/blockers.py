@@ -57,13 +57,13 @@ def explain_blocked_deletions(
             yield from explain_awaited_pods(cluster, [document])
             for condition in get_list(document, "status", "conditions"):
                 if get_string(condition, "status") == "True":
-                    yield f"Namespace {name} is still terminating: {get_string(condition, 'message')}"
+                    message = get_string(condition, "message")
+                    yield f"Namespace {name} is still terminating: {message}"
         pods = []
         if kind == "PersistentVolumeClaim":
+            claim = ObjectLocation("", "v1", CLAIMS, namespace, name)
             with suppress(KubectlError):
-                pods = list_blocking_pods(
-                    cluster, ObjectLocation("", "v1", CLAIMS, namespace, name)
-                )
+                pods = list_blocking_pods(cluster, claim)
         for pod in pods:
             yield (
                 f"Pod {pod} still uses PVC {name}. "

@@ -64,7 +64,8 @@ class CachingClient(LiveObjectCache):
                 answer = self._cluster.send_raw_request(verb, path)
             except KubectlError as error:
                 answer = error.with_traceback(None)
-            if isinstance(answer, KubectlError) or "?" not in path:
+            is_list = "?" in path
+            if isinstance(answer, KubectlError) or not is_list:
                 self._answers[path] = answer
         if isinstance(answer, KubectlError):
             raise KubectlError(str(answer), answer.answer, answer.status)
@@ -145,4 +146,5 @@ class CachingClient(LiveObjectCache):
                 for place in requested:
                     self._objects.setdefault(place, Absent())
                 return
-            page_size = min(ceil(page_size * _PAGE_BYTES / len(json.dumps(page))), _MAX_PAGE_SIZE)
+            page_bytes = len(json.dumps(page))
+            page_size = min(ceil(page_size * _PAGE_BYTES / page_bytes), _MAX_PAGE_SIZE)

@@ -41,7 +41,7 @@ def read_cascades(reader: HistoryReader, history: History, scope: HistoryScope) 
     definitions = _find_definitions_of_lost_owners(reader, history, cascades)
     if definitions:
         cascades = Cascades(cascades.deletions.values(), definitions)
-    causes = list(filter(cascades.has_effects, cascades.deletions.values()))
+    causes = [entry for entry in cascades.deletions.values() if cascades.has_effects(entry)]
     denied = set(causes).difference(select_executed_entries(reader.cluster, causes))
     executed = [entry for entry in list_deletions_not_by_undo(cascades) if entry not in denied]
     return Cascades(executed, definitions)
@@ -75,9 +75,8 @@ def _find_definitions_of_lost_owners(
             uid = get_string(owner, "uid")
             nearby = _select_near(by_kind[identify_owner(owner).kind], [change.entry])
             if nearby and uid not in cascades.deletions:
-                definitions[uid] = min(
-                    nearby, key=lambda entry: abs(entry.at - change.entry.at)
-                ).uid
+                nearest = min(nearby, key=lambda entry: abs(entry.at - change.entry.at))
+                definitions[uid] = nearest.uid
     return definitions
 
 

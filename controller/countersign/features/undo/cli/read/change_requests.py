@@ -62,4 +62,4 @@ def list_executed_requests(cluster: KubectlClient) -> list[RequestView]:
         if not error.is_forbidden:
             raise
         return []
-    return list(map(parse_change_request_view, documents))
+    return [parse_change_request_view(document) for document in documents]

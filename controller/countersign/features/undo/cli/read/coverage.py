@@ -87,8 +87,9 @@ def describe_latest_gaps(
 ) -> list[str]:
     gaps = [*coverage.gaps, *coverage.infer_gaps(now - LONGEST_SILENCE)]
     sentences = describe_gaps(filter(is_relevant, gaps))
-    if earlier := len(sentences[:-_MAX_MENTIONED]):
-        sentences[:earlier] = [f"The history has {len(sentences)} gaps. These are the latest:"]
+    if len(sentences) > _MAX_MENTIONED:
+        heading = f"The history has {len(sentences)} gaps. These are the latest:"
+        return [heading, *sentences[-_MAX_MENTIONED:]]
     return sentences
 
 

@@ -33,8 +33,9 @@ def list_custom_kinds(cluster: KubectlClient) -> list[CustomKind]:
     for group in groups:
         name = get_string(group, "name")
         if name not in BUILT_IN_GROUPS and not is_metrics_group(name):
-            versions = get_list(group, "versions")  # The preferred one is the first.
-            calls += [partial(_list_version, cluster, name, found["version"]) for found in versions]
+            # The preferred version comes first, and so wins below.
+            versions = [served["version"] for served in get_list(group, "versions")]
+            calls += [partial(_list_version, cluster, name, version) for version in versions]
     kinds: dict[str, CustomKind] = {}
     for listed in run_concurrently(*calls):
         for kind in listed:

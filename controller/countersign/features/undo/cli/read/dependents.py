@@ -31,7 +31,8 @@ class LiveOwnership:
 def read_owner(cluster: KubectlClient, namespace: str, reference: JsonObject) -> JsonObject:
     """Returns the object with an ownerReference's kind and name, or {}. Raises KubectlError."""
     kind, name = identify_owner(reference)
-    return next(iter(get_existing_objects(cluster, kind, [name], namespace)), {})
+    owners = get_existing_objects(cluster, kind, [name], namespace)
+    return owners[0] if owners else {}
 
 
 class OwnerName(NamedTuple):

@@ -17,12 +17,15 @@ class EntriesByName:
         self._positions: defaultdict[str, list[int]] = defaultdict(list)
         for position, entry in enumerate(entries):
             short_name = entry.name.removeprefix("change-")
-            for word in filter(None, (entry.name, short_name, entry.undo_run, entry.place.name)):
-                self._positions[word].append(position)
+            for word in (entry.name, short_name, entry.undo_run, entry.place.name):
+                if word:
+                    self._positions[word].append(position)
 
     def list_candidates(self, name: str) -> list[HistoryEntry]:
         """Returns at least what `HistoryFilter.matches_name` accepts, in the entries' order."""
         positions: set[int] = set()
-        for word in (name, name.rpartition("/")[2], name.partition(" ")[2]):
+        after_slash = name.rpartition("/")[2]  # as in `shop/db`
+        after_kind = name.partition(" ")[2]  # as in `Namespace shop`
+        for word in (name, after_slash, after_kind):
             positions.update(self._positions.get(word, ()))
         return [self._entries[position] for position in sorted(positions)]

@@ -102,7 +102,7 @@ class History(NamedTuple):
         for namespace in sorted(namespaces):
             entries += self.by_namespace.get(namespace, ())
         if scope.since or scope.is_ordinary:
-            return list(filter(scope.includes, entries))
+            return [entry for entry in entries if scope.includes(entry)]
         return entries
 
     def list_ordinary_entries(self, scope: HistoryScope) -> list[HistoryEntry]:
@@ -141,13 +141,14 @@ def build_history(
     by_namespace: defaultdict[str, list[HistoryEntry]] = defaultdict(list)
     for entry in _drop_duplicates([item.entry for item in stored]):
         by_namespace[entry.place.effective_namespace].append(entry)
+    frozen = {namespace: tuple(entries) for namespace, entries in by_namespace.items()}
     return History(
-        scope,
-        MappingProxyType({item.entry.name: item for item in stored}),
-        MappingProxyType({name: tuple(entries) for name, entries in by_namespace.items()}),
-        MappingProxyType(undone),
-        frozenset(invalid),
-        denial,
+        scope=scope,
+        stored=MappingProxyType({item.entry.name: item for item in stored}),
+        by_namespace=MappingProxyType(frozen),
+        undone=MappingProxyType(undone),
+        invalid=frozenset(invalid),
+        denial=denial,
     )
 
 

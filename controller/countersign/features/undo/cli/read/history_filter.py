@@ -99,11 +99,10 @@ def is_name_of_object(name: str, location: ObjectLocation) -> bool:
     """Whether `name` is NAMESPACE/NAME or KIND/NAME of the object, or its name as printed."""
     if " " in name and is_printed_name_of(name, location):
         return True
-    kind, _, object_name = name.partition("/")
-    word, _, group = kind.lower().partition(".")
-    word = _KIND_SHORT_NAMES.get(word, word)
-    return name == location.namespaced_name or (
-        object_name == location.name
-        and group in ("", location.group)
-        and may_be_kind_of(word, location.resource)
-    )
+    if name == location.namespaced_name:
+        return True
+    qualified_kind, _, object_name = name.partition("/")
+    kind, _, group = qualified_kind.lower().partition(".")
+    if object_name != location.name or group not in ("", location.group):
+        return False
+    return may_be_kind_of(_KIND_SHORT_NAMES.get(kind, kind), location.resource)

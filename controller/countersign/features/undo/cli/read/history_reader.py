@@ -77,8 +77,7 @@ class HistoryReader:
         if not self.store.namespace:
             return build_history(scope, (), {})
         try:
-            stored, invalid = self._list_stored(scope)
-            return build_history(scope, stored, self._undone, invalid)
+            return self._read_from_store(scope)
         except KubectlError as error:
             if not error.is_forbidden:
                 raise
@@ -90,7 +89,8 @@ class HistoryReader:
             return history
         wider = join_scopes(history.scope, scope)
         covered = history.scope.namespaces
-        if wider.namespaces is None or covered is None or history.scope != HistoryScope(covered):
+        has_whole_namespaces = history.scope == HistoryScope(covered)
+        if wider.namespaces is None or covered is None or not has_whole_namespaces:
             return self.read(wider)
         missing = HistoryScope(wider.namespaces - covered)
         return self._replace_part(history._replace(scope=wider), missing)
@@ -106,15 +106,14 @@ class HistoryReader:
         part = self.read(scope)
         kept = [stored for stored in history.stored.values() if not scope.includes(stored.entry)]
         return build_history(
-            history.scope,
-            [*kept, *part.stored.values()],
-            part.undone,
-            history.invalid | part.invalid,
-            history.denial or part.denial,
+            scope=history.scope,
+            stored=[*kept, *part.stored.values()],
+            undone=part.undone,
+            invalid=history.invalid | part.invalid,
+            denial=history.denial or part.denial,
         )
 
-    def _list_stored(self, scope: HistoryScope) -> tuple[list[StoredEntry], list[str]]:
-        """Returns the valid entries in the scope, and the names of the invalid ones."""
+    def _read_from_store(self, scope: HistoryScope) -> History:
         stored = {}
         invalid = []
         for selector in _build_selectors(scope):
@@ -132,7 +131,7 @@ class HistoryReader:
                         get_string(document, "metadata", "annotations", ANNOTATION_ENVIRONMENTS),
                         parse_optional_time(get_string(document, "metadata", "creationTimestamp")),
                     )
-        return list(stored.values()), invalid
+        return build_history(scope, list(stored.values()), self._undone, invalid)
 
     @cached_property
     def _finished_runs(self) -> list[_FinishedRun]:
@@ -167,9 +166,8 @@ class HistoryReader:
         if not self.store.namespace:
             return []
         try:
-            entries = map(
-                parse_history_entry, self._list("configmaps", f"{LABEL_HISTORY}={ALWAYS}")
-            )
+            documents = self._list("configmaps", f"{LABEL_HISTORY}={ALWAYS}")
+            entries = (parse_history_entry(document) for document in documents)
             return [entry for entry in entries if entry and is_valid_header(entry)]
         except KubectlError as error:
             if not error.is_forbidden:
@@ -186,8 +184,8 @@ class HistoryReader:
             documents = [get_object_or_empty(self.cluster, path)]
         elif re.fullmatch(_RUN_NAME, name):
             documents = self._list("configmaps", f"{LABEL_RUN}={name}")
-        entries = filter(None, map(parse_history_entry, documents))
-        return {entry.place.effective_namespace for entry in entries}
+        entries = (parse_history_entry(document) for document in documents)
+        return {entry.place.effective_namespace for entry in entries if entry}
 
     def load_changes(
         self, history: History, entries: Sequence[HistoryEntry], evidence: Iterable[HistoryEntry]
@@ -279,7 +277,8 @@ def _build_selectors(scope: HistoryScope) -> list[str]:
     formats = FORMAT if scope.is_ordinary else f"{FORMAT},{ALWAYS}"
     common = f"{LABEL_HISTORY} in ({formats})"
     if scope.since:
-        common += f",{LABEL_SECOND}>{max(int(scope.since.timestamp()) - 1, 0)}"
+        second_before = max(int(scope.since.timestamp()) - 1, 0)
+        common += f",{LABEL_SECOND}>{second_before}"
     if scope.namespaces is None:
         return [common]
     # These names come from arguments and annotations. An invalid name cannot have entries.

@@ -57,7 +57,7 @@ def find_history_store(cluster: KubectlClient) -> HistoryStore:
         return HistoryStore()
     exempt = get_string(binding, "metadata", "annotations", ANNOTATION_EXEMPT_FINALIZERS)
     return HistoryStore(
-        get_operator_namespace(binding),
+        own_namespace=get_operator_namespace(binding),
         is_installed=True,
         is_on=get_string(binding, "metadata", "annotations", LABEL_HISTORY) == "on",
         exempt_finalizers=tuple(exempt.split()),

@@ -58,6 +58,7 @@ def find_finished_hooks(
     latest = {entry.place: entry for entry in sorted(lasting, key=lambda entry: entry.at)}
     live = select_present(try_reading_live_objects(reader.cluster, latest))
     for entry in lasting:
-        if entry != latest[entry.place] or get_uid(live.get(entry.place)) not in ("", entry.uid):
+        has_newer_object = get_uid(live.get(entry.place)) not in ("", entry.uid)
+        if entry != latest[entry.place] or has_newer_object:
             finished.add(entry)
     return finished

@@ -161,7 +161,10 @@ def _try_reading_each_namespace(cluster: KubectlClient, places: set[ObjectLocati
     for place in places:
         collections.setdefault(place._replace(name=""), set()).add(place)
     calls = [partial(try_reading_live_objects, cluster, group) for group in collections.values()]
-    return {place: found for part in run_concurrently(*calls) for place, found in part.items()}
+    live: dict[ObjectLocation, Live] = {}
+    for part in run_concurrently(*calls):
+        live |= part
+    return live
 
 
 def read_collection(
@@ -199,10 +202,11 @@ def get_existing_objects(
 
     `resource` has a form such as `configmaps`, `deployments.apps` or `Deployment.apps`.
     """
-    names = dict.fromkeys(filter(None, names))
+    names = dict.fromkeys(name for name in names if name)
     plural, _, group = resource.partition(".")
     kind: ObjectLocation | None = ObjectLocation("", "v1", plural, namespace, "")
-    if names and (group or not plural.islower()):
+    is_core_plural = not group and plural.islower()
+    if names and not is_core_plural:
         kind = ServedKinds(cluster).find(group, plural, namespace)
     if kind is None:
         return ()
@@ -211,7 +215,7 @@ def get_existing_objects(
         return [document for document in listed if get_name(document) in names]
     paths = [kind._replace(name=name).api_path for name in names]
     documents = run_concurrently(*(partial(get_object_or_empty, cluster, path) for path in paths))
-    return list(filter(None, documents))
+    return [document for document in documents if document]
 
 
 def read_volumes(cluster: KubectlClient, names: Iterable[str]) -> Mapping[str, JsonObject]:

@@ -57,12 +57,9 @@ class Operators:
     ) -> None:
         self._cluster = cluster
         self.unreadable: Unreadable | None = None
-        listed = run_concurrently(*(partial(self._list, plural) for plural in objects.COLLECTIONS))
-        documents = dict(zip(objects.COLLECTIONS, listed, strict=True))
-        for place, document in planned.items():
-            if place.group == objects.GROUP and place.resource in documents:
-                documents[place.resource].append(document)
+        documents = self._list_rbac(planned)
         self._rules: defaultdict[RoleRef, list[PolicyRule]] = defaultdict(list)
+        # The parts of a role are the role itself, and the ClusterRoles that it aggregates.
         parts: defaultdict[RoleRef, set[RoleRef]] = defaultdict(set)
         for role in (*documents["clusterroles"], *documents["roles"]):
             whole = RoleRef(get_namespace(role), get_name(role))
@@ -72,12 +69,24 @@ class Operators:
                     self._rules[whole] += filter(_updates_custom_resources, rules)
                     parts[whole].add(name)
         stored = (*documents["clusterrolebindings"], *documents["rolebindings"])
-        bindings = list(filter(_binds_accounts, map(objects.parse_binding, stored)))
+        parsed = [objects.parse_binding(document) for document in stored]
+        bindings = [binding for binding in parsed if _binds_accounts(binding)]
         self._bindings_by_part: defaultdict[RoleRef, list[Binding]] = defaultdict(list)
         for binding in bindings:
             for name in parts[binding.role]:
                 self._bindings_by_part[name].append(binding)
         self._rbac = Rbac(self._rules, bindings)
+
+    def _list_rbac(
+        self, planned: Mapping[ObjectLocation, JsonObject]
+    ) -> dict[str, list[JsonObject]]:
+        """Returns the live and the planned roles and bindings, by resource."""
+        listed = run_concurrently(*(partial(self._list, plural) for plural in objects.COLLECTIONS))
+        documents = dict(zip(objects.COLLECTIONS, listed, strict=True))
+        for place, document in planned.items():
+            if place.group == objects.GROUP and place.resource in documents:
+                documents[place.resource].append(document)
+        return documents
 
     def _list(self, plural: str) -> list[JsonObject]:
         try:
@@ -113,9 +122,10 @@ class Operators:
             return True
         accounts = {}
         for username in self._rbac.bound_usernames:
-            account = (get_service_account_namespace(username), username.rpartition(":")[2])
-            if account[0] and (grants := self.list_grants_of_account(*account)):
-                accounts[account] = grants
+            namespace = get_service_account_namespace(username)
+            name = username.rpartition(":")[2]
+            if namespace and (grants := self.list_grants_of_account(namespace, name)):
+                accounts[namespace, name] = grants
         list_phases = cache(self._list_phases_of_pods)
 
         def may_be_operator(account: tuple[str, str], target: HeldObject) -> bool:
@@ -125,12 +135,11 @@ class Operators:
             may_be_wildcard = is_new and may_update(accounts[account], target, by_wildcard=True)
             return may_be_wildcard and "Running" in list_phases(*account)
 
-        try:
-            return all(
-                any(may_be_operator(account, found) for account in accounts) for found in held
-            )
-        except KubectlError:
-            return True
+        with suppress(KubectlError):
+            for target in held:
+                if not any(may_be_operator(account, target) for account in accounts):
+                    return False
+        return True
 
     def _list_phases_of_pods(self, namespace: str, account: str) -> set[str]:
         path = ObjectLocation("", "v1", "pods", namespace, "").collection_path

@@ -53,7 +53,8 @@ def find_denied(cluster: KubectlClient, needed: Collection[Permission]) -> set[P
 
 def _find_denied(cluster: KubectlClient, needed: Collection[Permission]) -> set[Permission]:
     """Asks in three rounds: about everything, about each kind, and about names that roles list."""
-    if not (needed and _select_denied(cluster, [Permission("*", "*", "*")])):
+    everything = Permission("*", "*", "*")
+    if not needed or not _select_denied(cluster, [everything]):
         return set()
     kinds = _select_denied(cluster, {permission._replace(name="") for permission in needed})
     denied = {permission for permission in needed if permission._replace(name="") in kinds}

@@ -25,9 +25,8 @@ class RecordedKinds(ServedKinds):
         self._search_once = cache(self._search)
 
     def _find_unserved(self, group: str, kind: str, namespace: str) -> ObjectLocation | None:
-        return super()._find_unserved(group, kind, namespace) or self._search_once(
-            group, kind, namespace
-        )
+        place = super()._find_unserved(group, kind, namespace)
+        return place or self._search_once(group, kind, namespace)
 
     def _search(self, group: str, kind: str, namespace: str) -> ObjectLocation | None:
         """Locates the kind from the recorded deletion of its CRD, or of any of its objects."""

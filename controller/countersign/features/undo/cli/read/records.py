@@ -6,7 +6,6 @@ create its objects with a person's permissions. A record's *target* is the objec
 
 from collections.abc import Iterable, Mapping, Sequence
 from functools import cache, partial
-from itertools import chain
 from typing import NamedTuple
 
 from countersign.api.names import LABEL_KEPT
@@ -75,7 +74,10 @@ def _find_own_namespace(cluster: KubectlClient) -> str:
 def read_volumes_of(
     cluster: KubectlClient, records: Iterable[DeletionRecord]
 ) -> Mapping[str, JsonObject]:
-    return read_volumes(cluster, (name for each in records for name in each.volume_names))
+    names: list[str] = []
+    for record in records:
+        names += record.volume_names
+    return read_volumes(cluster, names)
 
 
 class FailedRead(NamedTuple):
@@ -129,5 +131,7 @@ def try_reading_targets(cluster: KubectlClient, records: Iterable[DeletionRecord
                 failed[record.name] = FailedRead("", error)
             return ()
 
-    found = run_concurrently(*(partial(read, kind) for kind in by_kind))
-    return TargetReads(list(chain.from_iterable(found)), failed)
+    targets: list[JsonObject] = []
+    for documents in run_concurrently(*(partial(read, kind) for kind in by_kind)):
+        targets += documents
+    return TargetReads(targets, failed)

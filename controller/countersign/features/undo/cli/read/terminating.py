@@ -178,7 +178,8 @@ class HeldObjectReader:
         for named in map(_locate_kind, remaining):
             if named.group not in BUILT_IN_GROUPS:
                 held += self._list_collection(named._replace(namespace=name), since)
-        if remaining and "pods." not in remaining and not _has_failed(namespace):
+        awaits_pods = "pods." in remaining  # The name of the core group is empty.
+        if remaining and not awaits_pods and not _has_failed(namespace):
             return held
         others = [
             kind._replace(collection=kind.collection._replace(namespace=name))
