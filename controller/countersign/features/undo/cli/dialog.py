@@ -1,4 +1,4 @@
-"""Says what a command is waiting for, or which permission it lacks."""
+"""Tells the user why a command does not go on: it is waiting, or it lacks a permission."""
 
 import shlex
 import time

@@ -128,6 +128,7 @@ def discard_retained_data(
         return 0
     reader = HistoryReader(cluster)
     history = read_history_of_names(reader, HistoryFilter(names=[name]), records)
+    # An approved deletion has a record even before it is executed.
     executed = select_executed(cluster, reader, history, list_records_named(records, name))
     chosen = _select_records(terminal, records, executed, retained, name, may_ask=not yes)
     others = [record for record in records if name in record.namespaces and record not in chosen]
@@ -330,7 +331,7 @@ def _select_volumes(
         has_own_retain_policy = volume.saved and volume.original_policy == "Retain"
         if is_released and (volume.has_another_pvc or has_own_retain_policy):
             continue  # It stays on Retain.
-        if volume.advance:
+        if volume.advance:  # `retainVolumes: Always` retains it.
             is_selected = is_released and (name, volume.claim_uid) in listed
         else:
             retention = volume.retention

@@ -44,7 +44,10 @@ def check_undo(objects: ClusterObjects) -> Iterator[Finding]:
 
 
 def check_terminating_volumes(objects: ClusterObjects) -> Iterator[Finding]:
-    """Warns of deleted PersistentVolumes that are still bound. They work, so nobody notices."""
+    """Warns of bound PersistentVolumes that are being deleted.
+
+    Such a volume keeps working while it is bound, so nobody else notices.
+    """
     names = [
         get_name(volume)
         for volume in list_if_allowed(objects.cluster, "persistentvolumes") or ()
@@ -63,7 +66,10 @@ def check_terminating_volumes(objects: ClusterObjects) -> Iterator[Finding]:
 
 
 def check_recorded_namespaces_retain_volumes(objects: ClusterObjects) -> Finding | None:
-    """Warns of namespaces that `undo` would restore without the data that users expect in them."""
+    """Warns of namespaces whose deletions are recorded, but whose disks are not retained.
+
+    Users who have seen `undo` restore a namespace will expect it to restore the data too.
+    """
     from countersign.api.v1alpha1 import parse_environment, parse_namespace  # noqa: PLC0415  # Imported lazily: `--help` does not need the schemas
     from countersign.features.undo.history.always_scope import list_unrecorded_namespaces  # noqa: PLC0415  # It needs the schemas too
 

@@ -1,7 +1,7 @@
 """`kubectl countersign undo`: reverts agents' changes, and restores what was deleted.
 
-This file parses the arguments. If they select nothing, it prints the list of deletions that can be
-restored (listing/). Otherwise run.py carries out the undo.
+This file parses the arguments. Without a name or a filter, it prints the list of deletions that can
+be restored (listing/). Otherwise run.py carries out the undo.
 """
 
 import argparse
@@ -137,7 +137,8 @@ def undo_command(arguments: Sequence[str]) -> int:
         terminal.show_progress(),
         explain_permission_errors(cluster, command),
     ):
-        # Only the history shows where a value of `--except` ends. `-n` does not apply to it.
+        # Parse again: only the history shows whether `--except Secret shop/db` gives one name or
+        # two. These names are looked up without the namespace, since `-n` does not apply to them.
         options = _parse_arguments(parser, arguments, RecordedNames(cluster).are_two_names)
         namespace = options.namespace or ""
         recorded = RecordedNames(cluster, namespace)
@@ -165,6 +166,7 @@ def _drop_answers(arguments: Sequence[str]) -> list[str]:
         start = words.index("--allow")
         value = words[start + 1]
         del words[start : start + 2]
+        # The value may have a second word, as in `--allow Secret shop/db`.
         if words[start:] and is_one_name(value, words[start]):
             del words[start]
     return [word for word in words if word not in _ANSWER_FLAGS and not word.startswith("--allow=")]

@@ -84,7 +84,10 @@ class LiveAccess:
     def find_accounts_with_new_rules(
         self, writes: Mapping[ObjectLocation, JsonObject], after: PrivilegedAccounts
     ) -> set[NamespacedName]:
-        """Returns the ServiceAccounts that gain rules of a role privileged `after` the writes."""
+        """Returns the ServiceAccounts to which the writes give new rules of a privileged role.
+
+        `after` says which roles are privileged once the writes are made.
+        """
         old_rules = self._collect_privileged_rules({}, after)
         return {
             account
@@ -107,6 +110,7 @@ class LiveAccess:
         return rules
 
     def _parse_rbac_after(self, writes: Mapping[ObjectLocation, JsonObject]) -> _ParsedRbac:
+        """Returns the live roles and bindings, with those in `writes` added or replaced."""
         documents = {plural: dict(self.get_objects(plural)) for plural in objects.COLLECTIONS}
         for place, document in writes.items():
             documents[place.resource][place.namespace, place.name] = document

@@ -40,6 +40,7 @@ _PAGE_BYTES: Final = 500_000
 """A page has about this size, if its objects are like those of the page before."""
 _NAMES_PER_PAGE: Final = 10
 """A list of a large kind may take one page for this many requested objects. It then gives up."""
+# A short list is tried only for at least this many requested objects.
 _MIN_NAMES_IN_NAMESPACE: Final = 5
 _MIN_NAMES_IN_CLUSTER: Final = 100
 

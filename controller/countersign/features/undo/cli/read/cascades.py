@@ -50,9 +50,10 @@ def read_cascades(reader: HistoryReader, history: History, scope: HistoryScope) 
 def _find_definitions_of_lost_owners(
     reader: HistoryReader, history: History, cascades: Cascades
 ) -> dict[str, str]:
-    """Maps the UIDs of owners that went with their CRD, and have no copy, to the UID of that CRD.
+    """Maps the UID of each owner that went with its CRD, and has no copy, to that CRD's UID.
 
-    Only a dependent's body names the kind of its owner.
+    Without this link, the dependents of such an owner would look like roots. Their bodies are read,
+    because only those name the kind of the owner.
     """
     uncopied = [
         root

@@ -43,7 +43,10 @@ def read_requested_deletion(cluster: KubectlClient, name: str) -> RequestedDelet
 def list_approved_requests(
     cluster: KubectlClient, namespaces: Collection[str]
 ) -> list[RequestView]:
-    """Returns the approved requests in these namespaces, or none on an error: they only inform."""
+    """Returns the approved requests whose targets are in these namespaces.
+
+    After any error the list is empty, because no step of `undo` depends on it.
+    """
     if not namespaces:
         return []
     try:

@@ -85,6 +85,7 @@ def mention_gaps(context: Context, history_filter: HistoryFilter) -> list[str]:
 def describe_latest_gaps(
     coverage: Coverage, now: datetime, is_relevant: Callable[[Gap], bool]
 ) -> list[str]:
+    """Returns sentences about the last few relevant gaps, with a heading if there are more."""
     gaps = [*coverage.gaps, *coverage.infer_gaps(now - LONGEST_SILENCE)]
     sentences = describe_gaps(filter(is_relevant, gaps))
     if len(sentences) > _MAX_MENTIONED:

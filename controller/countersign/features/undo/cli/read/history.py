@@ -2,7 +2,7 @@
 
 A command reads only the *scope* that it needs, such as the entries of namespace `shop` since noon.
 A `History` never changes, and knows its scope. Each query names a scope too, and fails if that was
-not read. So an unread entry never looks absent, and no answer depends on what else has been read.
+not read. So no answer depends on what else has been read.
 """
 
 from collections import defaultdict
@@ -96,6 +96,7 @@ class History(NamedTuple):
     """The error if the user may not read the history, which then has no entries."""
 
     def list_entries(self, scope: HistoryScope) -> list[HistoryEntry]:
+        """Returns one entry for each change in the scope, ordered by namespace."""
         self._check_scope(scope)
         namespaces = self.by_namespace.keys() if scope.namespaces is None else scope.namespaces
         entries: list[HistoryEntry] = []

@@ -60,7 +60,10 @@ _RUN_NAME: Final = "undo-[0-9a-f]{12}"
 
 
 class _FinishedRun(NamedTuple):
+    """What an earlier run of `undo` has stored in its marker, a ConfigMap in the history."""
+
     undone: JsonObject
+    """Maps the name of each undone entry to its *open* fields, which the run did not revert."""
     at: datetime | None
 
 
@@ -135,7 +138,6 @@ class HistoryReader:
 
     @cached_property
     def _finished_runs(self) -> list[_FinishedRun]:
-        """For each earlier run, the changes that it has undone, and when."""
         runs = []
         for marker in self._list("configmaps", f"{LABEL_FINISHED}=true"):
             body = decompress_body(get_string(marker, "binaryData", BODY_KEY))
@@ -274,6 +276,7 @@ class TolerantHistoryReader(HistoryReader):
 
 
 def _build_selectors(scope: HistoryScope) -> list[str]:
+    """Returns the label selectors that together list the ConfigMaps of the scope."""
     formats = FORMAT if scope.is_ordinary else f"{FORMAT},{ALWAYS}"
     common = f"{LABEL_HISTORY} in ({formats})"
     if scope.since:

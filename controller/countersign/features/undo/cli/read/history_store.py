@@ -43,6 +43,7 @@ class HistoryStore(NamedTuple):
 
     @property
     def root(self) -> str:
+        """The API path of the namespace that holds the entries."""
         return f"/api/v1/namespaces/{self.namespace}"
 
 

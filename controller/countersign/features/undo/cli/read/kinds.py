@@ -144,8 +144,10 @@ class ServedKinds:
                 yield _ServedResource(root._replace(resource=resource["name"]), resource)
 
     def _read(self, group: str, path: str) -> JsonObject:
+        """Returns a discovery document. A failure is remembered too, and raised again."""
         if path not in self._documents:
-            # `undo` may restore a CRD, whose group always has a dot. Other groups stay the same.
+            # `undo` may restore a CRD, whose group always has a dot. Other groups stay the same,
+            # so all instances of this class share their documents.
             read = _read_document if "." in group else _read_document_once
             try:
                 self._documents[path] = read(self.cluster, path)

@@ -119,6 +119,8 @@ def try_reading_live_objects(
 
 
 class PlannedRead(NamedTuple):
+    """The objects to read with one get, or with one list of their collection."""
+
     collection: ObjectLocation
     places: set[ObjectLocation]
 
@@ -145,6 +147,7 @@ def plan_reads(places: Iterable[ObjectLocation]) -> Iterator[PlannedRead]:
 def try_reading_collection(
     cluster: KubectlClient, collection: ObjectLocation, places: set[ObjectLocation]
 ) -> LiveObjects:
+    """Returns the state of each of the `places`, which is `Unreadable` if the read fails."""
     try:
         documents = read_collection(cluster, collection, places)
     except KubectlError as error:

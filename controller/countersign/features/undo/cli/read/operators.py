@@ -157,6 +157,7 @@ def may_update(grants: Iterable[Grant], held: HeldObject, *, by_wildcard: bool) 
     place = held.place
     counts_all = by_wildcard or place.group == ANY
     counted = [grant for grant in grants if counts_all or place.group in grant.rule.groups]
+    # A place without a name stands for a whole collection that could not be read.
     is_anywhere = not (place.namespace or place.name)
     for verb in _UPDATING_VERBS:
         for scope in find_permission_scopes(counted, verb, place.group, place.resource):
@@ -175,5 +176,6 @@ def _updates_custom_resources(rule: PolicyRule) -> bool:
 
 
 def _binds_accounts(binding: Binding) -> bool:
+    """Whether the binding applies to any ServiceAccount, by its name or through a group."""
     has_group = any(group.startswith(_GROUPS_OF_ACCOUNTS) for group in binding.groups)
     return has_group or any(map(get_service_account_namespace, binding.users))

@@ -43,12 +43,14 @@ _REMAINING_KIND: Final = r"([-.a-z0-9]+) has \d+ resource instances"
 
 
 class HeldObject(NamedTuple):
+    """A held object, or a placeholder for objects that could not be read and may be held."""
+
     place: ObjectLocation
     since: datetime
     """When the deletion began: its own, or that of its CRD or namespace."""
     uid: str = ""
     unreadable: Unreadable | None = None
-    """If set, whether it is held is unknown. A `place` without a name is then a collection."""
+    """Set for a placeholder. A `place` without a name then stands for a whole collection."""
     is_doomed: bool = False
 
     @property
@@ -229,6 +231,7 @@ def name_held_objects(held: Iterable[HeldObject]) -> list[str]:
 
 
 def _awaits_operator(document: JsonObject) -> bool:
+    """Whether the object has a finalizer other than those of the garbage collector."""
     finalizers = get_list(document, "metadata", "finalizers")
     return any(finalizer not in _COLLECTORS_FINALIZERS for finalizer in finalizers)
 
