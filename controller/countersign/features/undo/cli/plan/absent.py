@@ -1,4 +1,9 @@
-"""Finds the needs (needs.py) that neither the cluster nor a plan meets. It writes nothing."""
+"""Finds what restored objects need, and would still lack after the undo.
+
+A *need* is an object that another one depends on (needs.py), such as the Secret that a Deployment
+mounts, or an object that its Helm release lists. A need is *unmet* if that object is neither in the
+cluster nor in the plan. This module only reads.
+"""
 
 from collections import defaultdict
 from collections.abc import Mapping, Sequence
@@ -33,6 +38,8 @@ from countersign.kube.document import JsonObject, get_name, get_string, is_termi
 
 
 class UnmetNeeds(NamedTuple):
+    """The result of looking for needed objects in the cluster."""
+
     absent: Sequence[Need] = ()
     unreadable: Mapping[Need, Unreadable] = MappingProxyType({})
     unchecked: Sequence[ObjectLocation] = ()
@@ -44,7 +51,7 @@ class UnmetNeeds(NamedTuple):
 
     @property
     def failed(self) -> list[Need]:
-        """The needs that a server's error hides."""
+        """The needs whose objects could not be read because of a server's error."""
         return [need for need, found in self.unreadable.items() if not found.is_denied]
 
     @property
@@ -56,7 +63,7 @@ _Revision = tuple[ObjectLocation, JsonObject]
 
 
 def find_unmet_needs(kinds: ServedKinds, steps: Sequence[UndoStep], start: int = 0) -> UnmetNeeds:
-    """What the objects of `steps[start:]` need, and would lack even if every step succeeded."""
+    """Returns what the objects of `steps[start:]` would lack even if every step succeeded."""
     cluster = kinds.cluster
     needs = []
     for step in steps[start:]:
@@ -168,7 +175,12 @@ def read_latest_revisions(cluster: KubectlClient, release: str) -> list[_Revisio
 def check_needs(
     cluster: KubectlClient, needs: Sequence[Need], steps: Sequence[UndoStep]
 ) -> UnmetNeeds:
-    """Reads only the objects that no step accounts for. A step reports its own obstacles."""
+    """Sorts the needs by whether their objects are absent, unreadable or present.
+
+    A need is left out, and its object is not read, if a step writes that object or has found it
+    alive. So is one whose step has obstacles, since that step reports them itself. An object that a
+    step deletes counts as absent.
+    """
     deleted = set()
     settled = set()
     for step in steps:
@@ -193,13 +205,14 @@ def check_needs(
 
 
 def get_sliced_service(endpoint_slice: JsonObject) -> str:
+    """Returns the name of the Service to which the EndpointSlice belongs."""
     return get_string(endpoint_slice, "metadata", "labels", SERVICE_LABEL)
 
 
 def _accept_slices(
     cluster: KubectlClient, unmet: UnmetNeeds, steps: Sequence[UndoStep]
 ) -> UnmetNeeds:
-    """A Service that has an EndpointSlice needs no Endpoints."""
+    """Drops the need for Endpoints of each Service that has an EndpointSlice, or will get one."""
     needs = {need for need in unmet.absent if need.relation is Relation.ENDPOINTS}
     sliced = set()
     for step in steps:

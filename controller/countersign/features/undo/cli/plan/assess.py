@@ -1,4 +1,8 @@
-"""Says for `changes` whether each single change can be undone."""
+"""Works out whether each single change can be undone, for the command `changes`.
+
+A plan has one step for all changes of an object, but `changes` prints a row for each change. So
+this module reverts them in memory, the latest first, and checks the result after each one.
+"""
 
 from collections.abc import Sequence
 from contextlib import suppress
@@ -55,7 +59,10 @@ _STATES: Final = {
 def assess_changes(
     step: UndoStep, changes: Sequence[RecordedChange]
 ) -> list[tuple[RecordedChange, UndoState]]:
-    """Return each stored change of a step, and whether it can be undone with the later changes."""
+    """Returns the object's selected changes, and whether each can be undone with the later ones.
+
+    Changes that the API server is known not to have stored are left out.
+    """
     if StepCause.UNREADABLE in step.causes:
         return [(each, UndoState.UNREADABLE) for each in changes if each.selected]
     if step.causes.isdisjoint({StepCause.MALFORMED, StepCause.READ_FAILED}):
@@ -67,6 +74,7 @@ def assess_changes(
 
 
 def _assess(step: UndoStep, change: RecordedChange, rewind: Rewind) -> UndoState:
+    """Returns the state of one change, and moves `rewind` back to before that change."""
     if change.is_fully_undone:
         return UndoState.UNDONE
     reverted = rewind.revert(change)
@@ -92,6 +100,7 @@ def _assess_creation(step: UndoStep, change: RecordedChange) -> UndoState:
 
 
 def _assess_update(step: UndoStep, change: RecordedChange, reverted_fields: int) -> UndoState:
+    """Returns the state of an update, given how many of its fields could be reverted."""
     if reverted_fields:
         is_whole = reverted_fields == len(list_unreverted_fields(change))
         return _find_state(plan_revert(step), UndoState.POSSIBLE if is_whole else UndoState.PARTIAL)
@@ -105,4 +114,5 @@ def _assess_update(step: UndoStep, change: RecordedChange, reverted_fields: int)
 
 
 def _find_state(step: UndoStep, otherwise: UndoState) -> UndoState:
+    """Returns the first of `_STATES` that the step's notes or obstacles imply, or `otherwise`."""
     return next((state for cause, state in _STATES.items() if cause in step.causes), otherwise)

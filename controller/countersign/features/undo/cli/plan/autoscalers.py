@@ -1,4 +1,8 @@
-"""Leaves a workload's replicas to its autoscaler: their number is never a conflict."""
+"""Keeps `undo` from reporting an autoscaled number of replicas as a conflict.
+
+A field that somebody else has changed since is normally an obstacle, which makes `undo` exit with
+1. But a HorizontalPodAutoscaler is meant to change `spec.replicas`.
+"""
 
 from collections.abc import Sequence
 from contextlib import suppress
@@ -19,14 +23,14 @@ _CONFLICTS: Final = (StepCause.CHANGED_SINCE, StepCause.NAME_TAKEN)
 def excuse_autoscaled_replicas(
     cluster: KubectlClient, step: UndoStep, plan: Sequence[UndoStep]
 ) -> UndoStep:
-    """Drops a conflict in `spec.replicas`, if the workload has an autoscaler, or the plan has one."""
+    """Returns the step without its conflict in `spec.replicas`, if the workload is autoscaled."""
     if _has_conflict_in_replicas(step) and is_autoscaled(cluster, step, plan):
         return _drop_conflict(step)
     return step
 
 
 def differs_only_in_replicas(step: UndoStep) -> bool:
-    """Whether the step would revert nothing else."""
+    """Whether `spec.replicas` is all that the step would revert, and it has no obstacles."""
     return step.fields == [_REPLICAS] and not step.obstacles
 
 
@@ -62,6 +66,7 @@ def _has_conflict_in_replicas(step: UndoStep) -> bool:
 
 
 def _drop_conflict(step: UndoStep) -> UndoStep:
+    """Removes `spec.replicas` from the step's conflicts, whose first detail lists their fields."""
     obstacles = []
     for note in step.obstacles:
         if note.cause not in _CONFLICTS:

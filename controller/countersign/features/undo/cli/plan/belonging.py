@@ -1,5 +1,7 @@
 """Decides whether a deleted cluster-scoped object belongs to the application that a plan restores.
 
+For example, `helm uninstall` also deletes a chart's ClusterRoles, which should return with it.
+
 A tenant can write anything into their namespace, Helm's manifests included. So an object there
 never pulls in a cluster-scoped one by naming it. Unless Kubernetes has deleted that object with a
 restored owner, it must have been deleted within five minutes of a restored object, and one of
@@ -47,21 +49,28 @@ _CLASS_FIELDS: Final = {
     "storageClassName": "storageclasses.storage.k8s.io",
     "volumeAttributesClassName": "volumeattributesclasses.storage.k8s.io",
 }
-"""An object works without these classes, or names one that never existed. So they are no needs."""
+"""The fields of a `spec` that name a class, each with the resource of that class.
+
+needs.py omits these, since an object works without them, or names one that never existed.
+"""
 _READING_VERBS: Final = ("get", "list", "watch")
 _CLUSTER_ROLES: Final = f"clusterroles.{RBAC}"
 _AGGREGATES: Final = "aggregates"
 
 
 class Link(NamedTuple):
-    """Why a cluster-scoped object may belong to the restored objects that have this key."""
+    """A possible connection between a deleted cluster-scoped object and a restored object.
+
+    The two are matched by `key`. For example, a webhook configuration that calls the Service
+    shop/web has a link with the key "is services shop/web", and that Service's step has this key.
+    """
 
     cause: StepCause
     key: str
 
 
 def list_links(deletion: RecordedChange) -> Iterator[Link]:
-    """The first link that holds gives the reason that the plan shows."""
+    """Yields the links of a deleted object. The plan shows the reason of the first that holds."""
     place = deletion.entry.place
     document = get_mapping(deletion.body, "object")
     for uid in deletion.entry.owners:
@@ -79,6 +88,7 @@ def list_links(deletion: RecordedChange) -> Iterator[Link]:
 
 
 def _list_keys(step: UndoStep, kinds: Kinds) -> Iterator[str]:
+    """Yields the keys by which a `Link` can match the step's object."""
     document = get_resulting_object(step)
     yield f"uid {step.deletions[-1].entry.uid}"
     yield f"is {step.place.key}"
@@ -95,7 +105,7 @@ def _list_keys(step: UndoStep, kinds: Kinds) -> Iterator[str]:
 class Application:
     """The deleted objects that some steps restore, or that an earlier run has restored.
 
-    `absent` has what they need, and lack.
+    `absent` has the objects that they need, and that do not exist.
     """
 
     def __init__(
@@ -116,7 +126,7 @@ class Application:
         return by_key
 
     def explain_membership(self, deletion: RecordedChange) -> StepNote | None:
-        """Returns None if the object does not belong to the application."""
+        """Returns why the deleted object belongs to the application, or None if it does not."""
         for link in list_links(deletion):
             for step in self.steps_by_key.get(link.key, ()):
                 if link.cause is StepCause.WENT_WITH:
@@ -127,7 +137,8 @@ class Application:
         return None
 
     def _holds(self, link: Link, deletion: RecordedChange, step: UndoStep) -> bool:
-        # Its release must be restored too, unless that has survived and lacks the object.
+        # A revision of its release must return too, unless the release has survived and lacks it.
+        """Whether a link whose key matches the step also meets this module's other conditions."""
         is_lacking = deletion.entry.place.key in self._absent
         if link.cause is StepCause.IN_RELEASE and not (step.revision or is_lacking):
             return False
@@ -137,6 +148,7 @@ class Application:
         return self._went_together(deletion.entry, step, link)
 
     def _went_together(self, deletion: HistoryEntry, step: UndoStep, link: Link) -> bool:
+        """Whether both were deleted within minutes, and by one user if the link requires that."""
         needs_same_requester = link.cause in (StepCause.BINDS, StepCause.USED_BY)
         own = step.deletions[-1].entry
         for entry in (own, self._roots.get(own.uid, own)):
@@ -167,9 +179,9 @@ def map_deletions_by_people(history: History) -> dict[ObjectLocation, HistoryEnt
 def select_deletions_by_others(
     deletions: Mapping[ObjectLocation, HistoryEntry], changes: Iterable[RecordedChange]
 ) -> dict[ObjectLocation, HistoryEntry]:
-    """Selects the deletions by a person who made no selected change.
+    """Returns the deletions by people who made none of the selected changes.
 
-    They may have been on purpose, as when a security engineer revokes a binding during an incident.
+    These may have been on purpose, as when a security engineer revokes a binding in an incident.
     """
     selected = [change.entry for change in changes if change.selected and change.entry.author]
     if not selected:  # Kubernetes made them all, for somebody unknown.
@@ -193,7 +205,7 @@ def map_roots(entries: Iterable[HistoryEntry]) -> dict[str, HistoryEntry]:
 
 
 def _list_operated_groups(place: ObjectLocation, document: JsonObject) -> set[str]:
-    """The API groups that a role names, and in which it may write. It is empty for other objects."""
+    """Returns the API groups in which a role may write, or none if the object is not a role."""
     groups: set[str] = set()
     if place.group == RBAC:
         for rule in get_list(document, "rules"):
@@ -203,7 +215,7 @@ def _list_operated_groups(place: ObjectLocation, document: JsonObject) -> set[st
 
 
 def _list_needed_names(step: UndoStep, document: JsonObject, kinds: Kinds) -> Iterator[str]:
-    """Yields the display names of the object's role, classes and CRD."""
+    """Yields the `ObjectLocation.key` of the object's role, classes, CRD and its pods' needs."""
     for need in list_needs(step, kinds):
         if need.relation in (Relation.PODS, Relation.ROLE):
             yield need.place.key
@@ -214,7 +226,7 @@ def _list_needed_names(step: UndoStep, document: JsonObject, kinds: Kinds) -> It
 
 
 def _list_bound_accounts(place: ObjectLocation, document: JsonObject) -> Iterator[str]:
-    """Yields their display names."""
+    """Yields the `ObjectLocation.key` of each ServiceAccount among a binding's subjects."""
     if place.group != RBAC:
         return
     for subject in get_list(document, "subjects"):

@@ -1,6 +1,7 @@
 """Says where an object makes the API server call a webhook, and for which requests.
 
-Such objects are webhook configurations, APIServices, and CRDs with a conversion webhook.
+Such objects are webhook configurations, APIServices, and CRDs with a conversion webhook. One that
+is restored without its Service can block those requests (apply/webhooks.py).
 """
 
 from collections.abc import Sequence
@@ -16,16 +17,21 @@ API_SERVICES: Final = "apiservices.apiregistration.k8s.io"
 
 
 class Callback(NamedTuple):
+    """A call that the API server makes to a Service while it handles certain requests."""
+
     source: ObjectLocation
-    """The object that configures it."""
+    """The object that configures the call."""
     service: ObjectLocation
     kinds: Sequence[tuple[str, str]]
-    """The API groups and resources whose writes wait for it. Either may be `*`."""
+    """The API groups and resources whose writes wait for the Service. Either may be `*`."""
     is_required: bool = True
-    """Whether those writes fail while it does not answer."""
+    """Whether those writes fail while the Service does not answer."""
 
     def intercepts(self, group: str, resource: str) -> bool:
-        """It ignores operations, selectors and conditions, so it may say yes too often."""
+        """Whether a write to this resource may make the API server call the Service.
+
+        Operations, selectors and conditions are ignored, so the answer may be yes too often.
+        """
         return any(
             own_group in ("*", group) and own_resource in ("*", "*/*", resource)
             for own_group, own_resource in self.kinds
@@ -33,7 +39,7 @@ class Callback(NamedTuple):
 
 
 def list_callbacks(place: ObjectLocation, document: JsonObject) -> list[Callback]:
-    """It leaves out those that call a URL."""
+    """Returns the calls to Services that the object configures. Calls to a URL are left out."""
     callbacks = []
     if place.group == ADMISSION_GROUP:
         for webhook in get_list(document, "webhooks"):

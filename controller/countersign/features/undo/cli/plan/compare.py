@@ -1,4 +1,8 @@
-"""Compares the version that `undo` wants with the live one."""
+"""Compares the version of an object that `undo` wants with the live one.
+
+A recreated object never equals its copy: a Service may get another cluster IP, for example. The
+comparison ignores such fields, so that they do not count as conflicts.
+"""
 
 from collections.abc import Iterable
 from typing import Final
@@ -21,6 +25,7 @@ _ASSIGNED_SERVICE_FIELDS: Final = ("clusterIP", "clusterIPs", "nodePort", "healt
 
 
 def name_fields(fields: Iterable[JsonObject]) -> list[str]:
+    """Returns the fields' paths as text, except that of kubectl's last-applied annotation."""
     shown = (each for each in fields if each["path"][-1] != LAST_APPLIED_ANNOTATION)
     return list(map(format_field_path, shown))
 
@@ -28,7 +33,7 @@ def name_fields(fields: Iterable[JsonObject]) -> list[str]:
 def compare_with_recreated(
     place: ObjectLocation, wanted: JsonObject, live: JsonObject
 ) -> list[Json]:
-    """The fields that differ, except a restart, and the labels and annotations that were added."""
+    """Returns the fields that differ, ignoring restarts and added labels and annotations."""
     expected = _normalize(place, wanted)
     for row in find_add_ons(place, wanted):
         if row.tolerated:
@@ -39,6 +44,7 @@ def compare_with_recreated(
 
 
 def _adopt_value(expected: Json, live: JsonObject, path: Iterable[str]) -> None:
+    """Copies the value at `path` from `live` into `expected`, if `live` sets one."""
     *parents, key = path
     if value := get_mapping(live, *parents).get(key):
         for parent in parents:
@@ -47,7 +53,7 @@ def _adopt_value(expected: Json, live: JsonObject, path: Iterable[str]) -> None:
 
 
 def _normalize(place: ObjectLocation, document: JsonObject) -> Json:
-    """The object without the fields that always differ after it is recreated."""
+    """Returns the object without the fields that may differ just because it was recreated."""
     if place.qualified_resource == CLAIMS:
         return {"spec": {"volumeName": get_volume_name(document)}}
     made = build_restore_manifest(place, document)
@@ -63,7 +69,7 @@ def _normalize(place: ObjectLocation, document: JsonObject) -> Json:
 
 
 def _drop_injected_fields(manifest: Json) -> None:
-    """Controllers write these into cluster-scoped objects as soon as those exist."""
+    """Removes what controllers write into cluster-scoped objects as soon as those exist."""
     if "aggregationRule" in manifest:
         manifest.pop("rules", None)
     configs = [get_mapping(webhook, "clientConfig") for webhook in get_list(manifest, "webhooks")]
@@ -75,7 +81,7 @@ def _drop_injected_fields(manifest: Json) -> None:
 
 
 def is_regenerated(place: ObjectLocation, document: JsonObject) -> bool:
-    """A controller can regenerate the objects that it owns, but not a password or a volume."""
+    """Whether a controller owns the object and can recreate it, unlike a password or a volume."""
     return has_controller(document) and place.qualified_resource not in ("secrets", CLAIMS)
 
 

@@ -1,4 +1,12 @@
-"""Asks the user, and skips the steps that they decline. `--yes` answers only the first question.
+"""Asks the user to confirm a plan, and skips the steps that they decline.
+
+Each question has its own flag that answers it. In order, the questions are about:
+
+1. the plan as a whole (`--yes`);
+2. *privileged* objects, which could give somebody more permissions (`--privileged`);
+3. steps that may start an operator, which would finish a deletion (`--finish-deletions`);
+4. restoring objects into another namespace of the same name (`--into-existing`);
+5. each single object whose step may do harm, such as losing data (`--allow`).
 
 A dry run asks nothing. It declines what the same command with `--yes` would in a script.
 """
@@ -37,7 +45,7 @@ _MAX_LISTED: Final = 5
 
 
 def confirm_plan(context: Context, selection: Selection, plan: Plan) -> Plan:
-    """Raises CountersignError if the undo cannot go on."""
+    """Returns the plan with declined steps skipped. Raises CountersignError if undo must stop."""
     privileged = _show_privileged_steps(context, plan)
     if not (context.options.yes or context.options.dry_run):
         question = (
@@ -63,6 +71,7 @@ def _confirm_single_objects(context: Context, plan: Plan) -> Plan:
 
 
 def _ask_about_object(context: Context, step: UndoStep, name: str, harm: str) -> bool:
+    """Prints the harm that the step may do, and returns whether the user accepts it."""
     terminal = context.terminal
     place = step.place
     terminal.print_line(style_yellow(sanitize_line(f"{name} needs your consent, because {harm}.")))
@@ -86,7 +95,7 @@ def _ask_about_object(context: Context, step: UndoStep, name: str, harm: str) ->
 
 
 def _confirm_possible_operators(context: Context, plan: Plan) -> Plan:
-    """Asks if RBAC hides whether a step would finish a deletion (finalizers.py)."""
+    """Asks about steps that may finish a deletion, if the user may not check (finalizers.py)."""
     writes = {step.place for step in plan.steps if step.writes}
     doubts = {place: note for place, note in plan.blockers.doubts.items() if place in writes}
     if not doubts:
@@ -99,7 +108,11 @@ def _confirm_possible_operators(context: Context, plan: Plan) -> Plan:
         deleted.update(obstacle.details[0])
     objects = format_truncated_list(sorted(deleted), _MAX_LISTED)
     names = format_truncated_list(sorted(map(plan.names.describe, doubts)), _MAX_LISTED)
-    warning = f"A deletion may be waiting for the finalizers of {objects}, and you lack the permission to check that. Their operator would delete their data, and it may be among these: {names}."
+    warning = (
+        f"A deletion may be waiting for the finalizers of {objects}, "
+        "and you lack the permission to check that. "
+        f"Their operator would delete their data, and it may be among these: {names}."
+    )
     context.terminal.print_line(style_yellow(warning))
     try:
         require_confirmation(context.terminal, "Start them anyway?", "--finish-deletions")
@@ -125,7 +138,8 @@ def _confirm_privileged_steps(
         return plan._replace(steps=steps)
     review = format_command("changes", plan.names.describe(next(iter(found))))
     context.terminal.print_line(
-        f"Somebody could have forged the copies of the privileged objects, so undo asks first. To see the first copy, run: {review}"
+        "Somebody could have forged the copies of the privileged objects, so undo asks first. "
+        f"To see the first copy, run: {review}"
     )
     question = "Do you recognise these objects, and want them as they were?"
     try:
@@ -138,7 +152,7 @@ def _confirm_privileged_steps(
 
 
 def _show_privileged_steps(context: Context, plan: Plan) -> dict[ObjectLocation, str]:
-    """Prints the facts that consent needs, whatever the options. Returns the privileged objects."""
+    """Prints the privileged objects, even with `--privileged`. Returns each with its reason."""
     writes = [step for step in plan.steps if step.writes]
     own_namespaces = context.reader.store.own_namespaces
     access = LiveAccess(context.cluster)
@@ -173,7 +187,7 @@ def _skip_if_from_outside(step: UndoStep) -> UndoStep:
 
 
 def _confirm_namespaces(context: Context, plan: Plan) -> Plan:
-    """Asks before objects go into a namespace that has the same name as theirs, but another UID."""
+    """Asks before objects go into a namespace that has the name of theirs, but another UID."""
     if context.options.into_existing or context.options.replace:
         return plan
     begun = _find_begun_namespaces(context, plan)
@@ -214,10 +228,13 @@ def _confirm_recreated_namespace(
     if not older:
         return []
     context.terminal.print_line(style_yellow(_describe_new_namespace(namespace, context.now)))
-    # Finishing the namespace would record it as one that `undo` has created.
+    # The Namespace's own step is skipped too, or it would be recorded as created by `undo`.
     own = [step for step in steps if not step.place.namespace and step.action is UndoAction.FINISH]
     skipped = [step.skip(StepCause.NAMESPACE_RECREATED.of()) for step in (*older, *own)]
-    question = "Everyone with access to the new namespace will be able to read the restored data. Restore into it?"
+    question = (
+        "Everyone with access to the new namespace will be able to read the restored data. "
+        "Restore into it?"
+    )
     stops = any(get_name(namespace) in record.namespaces for record in plan.records)
     return _ask_about_namespace(context, plan, question, skipped, stops=stops)
 
@@ -238,10 +255,17 @@ def _confirm_mixed_namespaces(
     if not others:
         return []
     names = format_truncated_list([plan.names.describe(step.place) for step in others], _MAX_LISTED)
-    warning = f"Several namespaces have had the name {get_name(namespace)}. These objects are from another one than the rest, which may have been another team's: {names}."
+    warning = (
+        f"Several namespaces have had the name {get_name(namespace)}. "
+        "These objects are from another one than the rest, "
+        f"which may have been another team's: {names}."
+    )
     context.terminal.print_line(style_yellow(warning))
     skipped = [step.skip(StepCause.OTHER_NAMESPACE.of()) for step in others]
-    question = "Everyone with access to the restored namespace will be able to read their data. Restore them into it?"
+    question = (
+        "Everyone with access to the restored namespace will be able to read their data. "
+        "Restore them into it?"
+    )
     entries = [step.changes[-1].entry for step in others]
     stops = any(any(map(record.includes, entries)) for record in plan.records)
     return _ask_about_namespace(context, plan, question, skipped, stops=stops)
@@ -332,4 +356,8 @@ def _describe_new_namespace(namespace: JsonObject, now: datetime) -> str:
     annotation = get_string(namespace, "metadata", "annotations", ANNOTATION_CREATED_BY)
     creator = annotation.removeprefix(PERSON_PREFIX) or "Somebody"
     age = now - parse_time(get_string(namespace, "metadata", "creationTimestamp"))
-    return f"{creator} created a new namespace named {get_name(namespace)} {format_short_duration(age)} ago. It is not the namespace that was deleted."
+    return (
+        f"{creator} created a new namespace named {get_name(namespace)} "
+        f"{format_short_duration(age)} ago. "
+        "It is not the namespace that was deleted."
+    )

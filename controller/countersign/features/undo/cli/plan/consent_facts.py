@@ -1,4 +1,8 @@
-"""Says of each privileged object who deleted it, and what it grants."""
+"""Describes the privileged objects of a plan, so that the user can decide whether to write them.
+
+An object is *privileged* if writing it could give somebody more permissions (privileges.py). Before
+consent.py asks, the user reads who deleted or changed it, and what a role or binding grants.
+"""
 
 from collections import defaultdict
 from collections.abc import Iterator, Mapping, Sequence
@@ -63,13 +67,14 @@ def _name_deleters(
     later = [entry for entry in recorded if entry.at > since and entry.uid != get_uid(step.live)]
     latest_first = []
     for entry in sorted([*selected, *later], key=lambda entry: entry.at, reverse=True):
-        # Without an author, Kubernetes has deleted it with its owner or namespace.
+        # If Kubernetes deleted it, name the user who deleted its owner or namespace.
         cause = entry if entry.author else roots.get(entry.uid, entry)
         latest_first.append(name_requester(cause))
     return ", and later by ".join(reversed(dict.fromkeys(latest_first)))
 
 
 def _describe_grant(step: UndoStep) -> str:
+    """Returns what a role or binding gives, as a phrase such as "grants admin to alice"."""
     if step.place.resource in objects.BINDINGS:
         binding = objects.parse_binding(step.wanted)
         subjects = [*binding.users, *(f"the group {group}" for group in binding.groups)]

@@ -1,6 +1,10 @@
-"""Adds to a draft what was selected, and what the selected deletions have removed (joins.py).
+"""Adds to a draft plan the selected changes, and everything that the selected deletions removed.
 
-The functions raise CountersignError.
+If the user selects the deletion of a namespace, for example, the objects and disks in it must
+return too. joins.py calls the `add_` functions in order. The functions raise CountersignError.
+
+A change that an earlier run has reverted is marked `undone`, and is not reverted again. To *reopen*
+a change is to clear that mark for this plan.
 """
 
 from collections.abc import Sequence
@@ -40,13 +44,14 @@ def add_selected_changes(_: Context, draft: Draft) -> Draft:
 
 
 def add_contents_of_records(context: Context, draft: Draft) -> Draft:
+    """Adds the deletions of all objects that the selected deletion records cover."""
     selection = draft.selection
     if selection.kind is SelectionKind.DISKS:
         return draft
     changes = list(draft.changes)
     for record in selection.records:
         contents = load_changes_of_record(context.reader, draft.history, record)
-        # Whoever has deleted it again after an undo meant to, unless the user names that deletion.
+        # Deleting again after an undo counts as intended, unless the user names that deletion.
         if selection.kind is SelectionKind.DELETION or not record.is_undone:
             contents = _reopen_for_released_volumes(context, record, contents)
         changes += _drop_surviving_claims(context, record, contents)
@@ -61,7 +66,7 @@ def add_contents_of_records(context: Context, draft: Draft) -> Draft:
 def _drop_surviving_claims(
     context: Context, record: DeletionRecord, changes: Sequence[RecordedChange]
 ) -> list[RecordedChange]:
-    """Leaves out the record's copies of PVCs that were never deleted.
+    """Returns the changes without the record's copies of PVCs that were never deleted.
 
     The record of a custom resource lists all PVCs that its workloads used.
     """
@@ -84,10 +89,10 @@ def _drop_surviving_claims(
 def _reopen_for_released_volumes(
     context: Context, record: DeletionRecord, changes: Sequence[RecordedChange]
 ) -> list[RecordedChange]:
-    """Clears the marks `undone` of the PVCs and their workloads, if a volume is still released.
+    """Reopens the changes of PVCs and their workloads, if a record's volume is still released.
 
-    Only this record can bind that volume again. If the whole namespace was deleted again, it clears
-    the marks of all changes.
+    Only this record can bind that volume again. If the whole namespace was deleted again, all
+    changes are reopened.
     """
     if not record.has_released_volume(read_volumes_of(context.cluster, [record])):
         return list(changes)
@@ -105,7 +110,10 @@ def _reopen_for_released_volumes(
 def _keep_created_objects(
     changes: Sequence[RecordedChange], records: Sequence[DeletionRecord]
 ) -> list[RecordedChange]:
-    """Of an object that returns although the changes created it, only the deletion is selected."""
+    """Deselects all but the deletion of each object that returns although the changes created it.
+
+    Otherwise its creation and its deletion would cancel out (`find_created_objects_to_keep`).
+    """
     selected = [change.entry for change in changes if change.selected]
     kept = find_created_objects_to_keep(selected, records)
     result = []
@@ -129,7 +137,7 @@ def add_cascades(context: Context, draft: Draft) -> Draft:
 
 
 def reopen_named_changes(context: Context, draft: Draft) -> Draft:
-    """Clears the mark `undone` of each change that the user has named, if its object is gone."""
+    """Reopens each change that the user has named, if its object is gone."""
     undone = [change.entry for change in draft.changes if change.undone]
     named = {entry for entry in undone if entry.name in draft.selection.names}
     live = try_reading_live_objects(context.cluster, {entry.place for entry in named})
@@ -141,6 +149,7 @@ def reopen_named_changes(context: Context, draft: Draft) -> Draft:
 
 
 def add_disks_of_namespaces(context: Context, draft: Draft) -> Draft:
+    """Adds the retained PVCs of the deleted namespaces, if the history has no copy of them."""
     changes = list(draft.changes)
     known = {change.entry.place for change in changes if change.selected}
     for namespace in draft.selection.deleted_namespaces:
@@ -153,7 +162,7 @@ def add_disks_of_namespaces(context: Context, draft: Draft) -> Draft:
 def find_claims_without_entries(
     namespace: HistoryEntry, cascades: Cascades, records: Sequence[DeletionRecord]
 ) -> list[RecordedChange]:
-    """Returns the namespace's PVCs that the history has missed or evicted, as saved with their disks."""
+    """Returns the records' copies of the namespace's PVCs that the history missed or evicted."""
     claims = []
     for record in records:
         if record.kind is not RecordKind.RELEASED or record.is_discarded:
@@ -169,7 +178,7 @@ def find_claims_without_entries(
 
 
 def add_objects_without_copies(context: Context, draft: Draft) -> Draft:
-    """Adds steps that only report the loss of objects in the records' inventories."""
+    """Adds a step that only reports the loss, for each deleted object that has no copy."""
     missing = list_objects_without_copies(draft.selection.records, draft.changes)
     known = {change.entry.place for change in draft.changes if change.selected}
     live = try_reading_live_objects(context.cluster, {item.place for item in missing} - known)
@@ -184,6 +193,7 @@ def add_objects_without_copies(context: Context, draft: Draft) -> Draft:
 def list_objects_without_copies(
     records: Sequence[DeletionRecord], changes: Sequence[RecordedChange]
 ) -> list[InventoryItem]:
+    """Returns the objects that existed when a deletion was approved, and that `changes` lack."""
     seen = []
     for record in records:
         seen += parse_inventory(record.inventory)

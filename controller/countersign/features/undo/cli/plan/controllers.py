@@ -1,4 +1,9 @@
-"""Notes on the steps what a controller would make anew when their objects return."""
+"""Marks the steps whose objects could make a controller recreate or overwrite something.
+
+If an owner returns without one of its *parts*, its controller creates a new, empty part. So
+`mark_parts` tells apply/order.py which objects must return before their owners. `check_add_ons`
+covers single operators: a restored ExternalSecret may overwrite a generated password, for example.
+"""
 
 from collections.abc import Sequence
 
@@ -40,6 +45,7 @@ def check_add_ons(cluster: KubectlClient, steps: Sequence[UndoStep]) -> list[Und
     written = {step.place: step.wanted or None for step in steps if step.writes}
 
     def find(place: ObjectLocation) -> JsonObject | None:
+        """Returns the object as it will be after the undo: None if absent, {} if unreadable."""
         if place in written:
             return written[place]
         found = try_reading_live_objects(cluster, [place])[place]
@@ -48,6 +54,7 @@ def check_add_ons(cluster: KubectlClient, steps: Sequence[UndoStep]) -> list[Und
         return None if is_deleted(found) else get_document(found)
 
     def check(step: UndoStep) -> UndoStep:
+        """Adds the first harm found. A note with a remedy becomes the question, if none is set."""
         for row in find_add_ons(step.place, step.wanted):
             if row.check and (note := row.check(step, find)):
                 if note.cause.remedy and not step.question:

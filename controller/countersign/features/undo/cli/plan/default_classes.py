@@ -23,7 +23,7 @@ _DEFAULT_ANNOTATIONS: Final = (
 def leave_default_to_successor(
     cluster: KubectlClient, step: UndoStep, steps: Sequence[UndoStep]
 ) -> UndoStep:
-    """Restores a default class as an ordinary one, unless no other default remains after `steps`."""
+    """Makes the step restore a default class as an ordinary one, if another default may remain."""
     is_class = step.place.qualified_resource in _CLASSES
     if not (is_class and step.action is UndoAction.RESTORE and _is_default(step.wanted)):
         return step
@@ -46,6 +46,7 @@ def leave_default_to_successor(
 def _list_other_defaults(
     cluster: KubectlClient, step: UndoStep, steps: Sequence[UndoStep]
 ) -> list[str]:
+    """Returns the names of the other live classes that will be defaults after `steps`."""
     planned = {other.place: other.wanted for other in steps if other.writes}
     names = []
     for live in list_all_pages(cluster, step.place.collection_path):

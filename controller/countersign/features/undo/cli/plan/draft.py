@@ -1,4 +1,8 @@
-"""A plan while objects are still joining it (joins.py). The functions raise CountersignError."""
+"""Holds a plan while objects are still being added to it, and plans the steps for those objects.
+
+Each function that joins.py lists takes a `Draft`, and returns it with any further changes or steps.
+planner.py turns the last draft into a `Plan`. The functions raise CountersignError.
+"""
 
 from collections.abc import Mapping, Sequence
 from types import MappingProxyType
@@ -29,18 +33,18 @@ from countersign.kube.document import JsonObject
 class Draft(NamedTuple):
     selection: Selection
     history: History
-    """This is the selection's history, widened as far as the joined objects have required."""
+    """The selection's history, plus what has been read since for the added objects."""
     changes: Sequence[RecordedChange] = ()
-    """The first steps are planned from these."""
+    """The changes from which the first steps are planned."""
     steps: Sequence[UndoStep] = ()
     checked: int = 0
-    """The number of steps whose needs have been looked for."""
+    """How many of `steps`, from the start, have been checked for what they need (needed.py)."""
     needed: frozenset[ObjectLocation] = frozenset()
     """The absent objects that the steps need. `--except` may name them."""
     left_deleted: Mapping[ObjectLocation, HistoryEntry] = MappingProxyType({})
     """The application's cluster-scoped objects that another person has deleted (belonging.py)."""
     outside_index: OutsideIndex | None = None
-    """Only the list has one. It saves time, and does not change the plan."""
+    """A cache for `../listing`, which builds many plans. It does not change the plan."""
 
 
 def plan_steps(context: Context, changes: Sequence[RecordedChange]) -> list[UndoStep]:
@@ -60,7 +64,7 @@ def plan_steps(context: Context, changes: Sequence[RecordedChange]) -> list[Undo
 
 
 def plan_if_missing(context: Context, changes: Sequence[RecordedChange]) -> list[UndoStep]:
-    """Plans steps only for the objects that are absent, or that a server's error hides."""
+    """Plans steps only for objects that are absent, or unreadable because of a server's error."""
     steps = plan_steps(context, changes)
     return [step for step in steps if step.action is UndoAction.RESTORE or step.has_read_failed]
 

@@ -1,11 +1,12 @@
 """Keeps `undo` from finishing a deletion that has stopped halfway.
 
 If custom resources are deleted after their operator, they stay terminating, because nobody runs
-their finalizers. A restored operator would run them, and delete the databases that they stand for.
-So the guard asks the cluster which objects are held (read/terminating.py), and who could update
-them (read/operators.py).
+their finalizers. Such objects are *held*. A restored operator would run the finalizers, and delete
+the databases that the objects stand for. So this module reads which objects are held
+(read/terminating.py), and skips the steps that could let a pod update them (read/operators.py).
 
-The *accident* is the plan's deletions, with all that the same users deleted in the same minutes.
+The user may have selected only a part of the accident. To find all its deletions, this module takes
+those of the plan, and adds what the same users deleted in the same minutes, with its cascades.
 """
 
 from collections.abc import Mapping, Sequence
@@ -37,21 +38,23 @@ from countersign.kube.document import get_list, get_mapping, get_string
 from countersign.rbac.evaluate import ANY, Grant
 
 _LONG_AFTER: Final = timedelta(hours=1)
-"""What ran beside a held object for so long is not its operator.
+"""How long a workload must have run beside a held object to show that it is not its operator.
 
 Minutes would not prove that: somebody may have removed an operator to stop its slow finalizer.
 """
 
 
 class Blockers(NamedTuple):
+    """The unfinished deletions that keep steps from being applied, or may do so."""
+
     held: Sequence[HeldObject] = ()
     """The terminating objects because of which steps are skipped."""
     doubts: Mapping[ObjectLocation, StepNote] = MappingProxyType({})
-    """The steps whose danger RBAC hides, each with its obstacle in case the user declines."""
+    """The steps that the user lacks the permission to check, each with its obstacle if declined."""
 
 
 class _Danger(NamedTuple):
-    """A step could start the operator of these objects. `unreadable` says why that is uncertain."""
+    """The held objects whose operator a step could start. `unreadable` says why that is unsure."""
 
     held: Sequence[HeldObject]
     unreadable: Unreadable | None = None
@@ -89,7 +92,10 @@ def hold_back_operators(
 def _find_dangers(
     context: Context, reader: HeldObjectReader, draft: Draft, steps: Sequence[UndoStep]
 ) -> dict[ObjectLocation, _Danger]:
-    """It reads RBAC first, since that shows most plans to be harmless, and CRDs are large."""
+    """Returns the danger of each step that could start the operator of a held object.
+
+    RBAC is read first, since that shows most plans to be harmless, and CRDs are large.
+    """
     starters = list(filter(_may_start_operator, steps))
     if context.options.finish_deletions or not starters:
         return {}
@@ -121,11 +127,12 @@ def _judge_step(
     others: Sequence[HeldObject],
     unknown_rbac: Unreadable | None,
 ) -> _Danger | None:
-    """`own` are the accident's held objects. The first of these dangers counts:
+    """Returns the first of these dangers that the step has, or None:
 
-    1. The step's `grants` reach a held object. A custom resource may deploy any operator, so it
-       reaches all of the accident's.
-    2. RBAC is unknown. If it is only hidden, a workload counts as having a wildcard.
+    1. The step's `grants` allow updating a held object. A custom resource may deploy any operator,
+       so it also endangers the accident's held objects without any grant.
+    2. Some roles or bindings are unknown. After a server's error, every held object is in danger.
+       If the user only may not read them, a workload counts as having a wildcard rule.
     """
     everything = (*own, *others)
     # 1.
@@ -153,17 +160,25 @@ def _reaches(step: UndoStep, grants: Sequence[Grant], held: HeldObject) -> bool:
 
 
 def _has_outlasted(step: UndoStep, held: HeldObject) -> bool:
-    """Argo CD may update everything. Had it been the operator, the object would have gone."""
+    """Whether the step's object kept running for long after the held object's deletion began.
+
+    A wildcard rule then does not count. For example, Argo CD may update everything, but if it were
+    the operator, it would have run the finalizer in that time.
+    """
     was_running = get_mapping(step.wanted, "spec").get("replicas") != 0
     return was_running and _get_stop_time(step, held.since) - held.since > _LONG_AFTER
 
 
 def _get_stop_time(step: UndoStep, default: datetime) -> datetime:
+    """Returns the time of the step's first change, which counts as when its object stopped."""
     return min((change.entry.at for change in step.changes), default=default)
 
 
 def _is_silent_group(held: HeldObject) -> bool:
-    """That is an aggregated API, such as that of metrics: a CRD's group needs no pod to answer."""
+    """Whether `held` stands for a whole API group whose kinds could not be discovered.
+
+    That is an aggregated API, such as that of metrics: a CRD's group needs no pod to answer.
+    """
     return held.place.resource == ANY and held.place.group != ANY
 
 
@@ -174,7 +189,7 @@ def _is_hidden(held: HeldObject) -> bool:
 def _list_deletions(
     context: Context, draft: Draft
 ) -> tuple[list[HistoryEntry], list[HistoryEntry]]:
-    """Returns those of the accident, and the others of the same minutes, in all namespaces."""
+    """Returns the accident's deletions, and the others of the same minutes, in all namespaces."""
     planned = []
     for step in draft.steps:
         planned += [change.entry for change in (*step.changes, *step.deletions)]
@@ -195,9 +210,10 @@ def _list_deletions(
 
 
 def _may_start_operator(step: UndoStep) -> bool:
-    """Whether the step writes a workload, a custom resource, or what a surviving workload lacks.
+    """Whether the step writes a workload, a custom resource, a ServiceAccount or RBAC.
 
-    Deleting an object starts nothing, and nor does finishing one that exists.
+    The last two may be all that a surviving operator lacks. Deleting an object starts nothing, and
+    nor does finishing the restore of one that exists.
     """
     if not step.writes or step.action in (UndoAction.DELETE, UndoAction.FINISH):
         return False
@@ -205,7 +221,7 @@ def _may_start_operator(step: UndoStep) -> bool:
 
 
 def _is_workload(step: UndoStep) -> bool:
-    """A recreated Job is none, since it is suspended."""
+    """Whether the step's object is of a kind that runs pods, except a restored (suspended) Job."""
     if step.place.qualified_resource == "jobs.batch":
         return step.action is not UndoAction.RESTORE
     return step.place.resource in BUILT_IN_POD_KINDS.get(step.place.group, ())
@@ -216,7 +232,10 @@ def _gives_access(step: UndoStep) -> bool:
 
 
 def _find_failed_source_of_grants(steps: Sequence[UndoStep]) -> Unreadable | None:
-    """Roles and bindings join a plan through these objects (belonging.py), so some may be missing."""
+    """Returns the server's error for an unread role, binding, ServiceAccount or Helm revision.
+
+    Roles and bindings join a plan through these objects (belonging.py), so some may be missing.
+    """
     for step in steps:
         if step.has_read_failed and (_gives_access(step) or step.revision):
             return step.unreadable
@@ -224,7 +243,10 @@ def _find_failed_source_of_grants(steps: Sequence[UndoStep]) -> Unreadable | Non
 
 
 def _list_grants(operators: Operators, step: UndoStep) -> Sequence[Grant]:
-    """A custom resource with a pod template, such as a Rollout, has grants like a workload."""
+    """Returns the permissions to update custom resources that the step's object has or gives.
+
+    A custom resource with a pod template, such as a Rollout, has them like a workload.
+    """
     place = step.place
     if place.group == RBAC:
         return operators.list_grants_through(place, step.wanted)

@@ -2,7 +2,7 @@
 
 A binding that was harmless when it was deleted may not be so now. Its agent may have been removed,
 or an agent may have started or changed a pod under its ServiceAccount. Nothing tells reliably whose
-code a pod runs, so `undo` names them all.
+code a pod runs, so `undo` names all pods and workloads that would gain privileged permissions.
 """
 
 from collections.abc import Iterator, Sequence
@@ -54,7 +54,7 @@ _CANNOT_TELL: Final = "Warning: undo cannot tell which pods would gain privilege
 
 
 class GrantChecker:
-    """`steps` are those that write."""
+    """Finds who would gain permissions through `steps`, which are the plan's steps that write."""
 
     def __init__(
         self, context: Context, history: History, access: LiveAccess, steps: Sequence[UndoStep]
@@ -77,7 +77,7 @@ class GrantChecker:
         self._entries_by_namespace: dict[str, list[HistoryEntry]] = {}
 
     def find_bindings_of_removed_agents(self) -> dict[ObjectLocation, str]:
-        """The bindings whose subjects would work without needing approval, each with the reason.
+        """Returns the bindings that would let a former agent work without approval, with reasons.
 
         Raises KubectlError.
         """
@@ -93,10 +93,20 @@ class GrantChecker:
 
     def _explain_removal(self, subjects: str) -> str:
         if not self._access.is_readable:
-            return f"you may not list roles and agents, so it is unknown whether {subjects} is still an agent"
-        return f"it gives an agent's permissions to {subjects}, which is not a registered agent now, so its deletions may need no approval"
+            return (
+                "you may not list roles and agents, "
+                f"so it is unknown whether {subjects} is still an agent"
+            )
+        return (
+            f"it gives an agent's permissions to {subjects}, which is not a registered agent now, "
+            "so its deletions may need no approval"
+        )
 
     def _list_removed_agents(self, step: UndoStep) -> Iterator[str]:
+        """Yields the subjects that the step newly binds, and that seem to be former agents.
+
+        Such a subject is not registered now, but gets an agent's role, or has entries as an agent.
+        """
         binding = objects.parse_binding(step.wanted)
         held = objects.parse_binding(step.live)
         if held.role != binding.role:
@@ -140,6 +150,7 @@ class GrantChecker:
             yield f"{_CANNOT_TELL}: {error}"
 
     def _describe_gains(self) -> Iterator[str]:
+        """Yields a heading, a line for each workload that gains privileges, and any warnings."""
         writes = {step.place: step.wanted for step in self._steps}
         try:
             after = self._access.find_privileged_accounts_after(writes)
@@ -167,15 +178,20 @@ class GrantChecker:
                     lines.append(f"  {place.display_name} (ServiceAccount {account[1]})")
             if unreadable:
                 warnings.append(
-                    f"{_CANNOT_TELL}: it could not list {', '.join(unreadable)} in {namespace or 'all namespaces'}."
+                    f"{_CANNOT_TELL}: it could not list {', '.join(unreadable)} "
+                    f"in {namespace or 'all namespaces'}."
                 )
         if lines:
-            yield "This undo gives privileged permissions to these pods and workloads. An agent may have created or changed any of them, so check what they run, or delete them:"
+            yield (
+                "This undo gives privileged permissions to these pods and workloads. "
+                "An agent may have created or changed any of them, "
+                "so check what they run, or delete them:"
+            )
         yield from lines
         yield from warnings
 
     def _list_entries_by_agents(self, namespace: str) -> list[HistoryEntry]:
-        """The namespace "" means all, since a ClusterRoleBinding applies everywhere."""
+        """Returns the entries of agents in a namespace, or in all for "" (a ClusterRoleBinding)."""
         if namespace not in self._entries_by_namespace:
             scope = build_scope([namespace]) if namespace else EVERYTHING
             self._history = self._context.reader.widen(self._history, scope)
@@ -206,6 +222,7 @@ def _list_workloads(
 
 
 def _get_account(workload: JsonObject) -> NamespacedName | None:
+    """Returns the workload's ServiceAccount, or None if decoding may have lost that field."""
     name = get_string(get_pod_spec(workload), "serviceAccountName")
     if get_alteration(workload) and not name:
         return None
@@ -213,13 +230,14 @@ def _get_account(workload: JsonObject) -> NamespacedName | None:
 
 
 def build_user(username: str) -> UserInfo:
+    """Returns the user with this name, and with a ServiceAccount's groups if it is one."""
     if namespace := get_service_account_namespace(username):
         return UserInfo(username, groups=build_service_account_groups(namespace))
     return UserInfo(username)
 
 
 def _build_member(group: str) -> UserInfo:
-    """A user who is an agent only if every member of the group is."""
+    """Returns a made-up member of the group, who is an agent only if every member is."""
     if group.startswith(_ACCOUNTS_GROUP_PREFIX):
         namespace = group.removeprefix(_ACCOUNTS_GROUP_PREFIX)
         return build_user(f"{SERVICE_ACCOUNT_PREFIX}{namespace}:{ANY}")
@@ -231,7 +249,7 @@ def _applies_to(binding: Binding, user: UserInfo) -> bool:
 
 
 def _matches_by_claims(access: LiveAccess, agents: Sequence[str]) -> bool:
-    """Whether one of these agents is still recognised by groups or `extra`, which no entry has."""
+    """Whether one of the agents is registered by groups or `extra`, which entries do not store."""
     if not access.is_readable:
         return False
     identities = filter(None, map(access.snapshot.identities.get, agents))

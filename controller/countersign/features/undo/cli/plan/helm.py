@@ -109,7 +109,7 @@ def identify_release(step: UndoStep) -> UndoStep:
 
 
 def get_annotated_release(document: JsonObject) -> str:
-    """The release that the object's own annotations name, as NAMESPACE/NAME, or ""."""
+    """Returns the release that the object's own annotations name, as NAMESPACE/NAME, or ""."""
     annotations = get_mapping(document, "metadata", "annotations")
     name = get_string(annotations, "meta.helm.sh/release-name")
     if not name:
@@ -130,10 +130,12 @@ def _is_revision(place: ObjectLocation, document: JsonObject, *, if_too_large: b
 
 
 class HelmUpgrade(NamedTuple):
+    """One run of `helm upgrade`, as the history shows it."""
+
     creation: HistoryEntry
     """The creation of its revision, with which it began."""
     end: datetime | None
-    """It is None if the history does not show the end."""
+    """When the upgrade ended, or None if the history does not show that."""
 
     def includes(self, entry: HistoryEntry) -> bool:
         """Whether the user who began the upgrade made this change during it.
@@ -149,6 +151,7 @@ class HelmUpgrade(NamedTuple):
 
 
 def find_helm_upgrades(revision_changes: Sequence[RecordedChange]) -> Iterator[HelmUpgrade]:
+    """Yields an upgrade for each creation of a revision other than revision 1."""
     for change in revision_changes:
         entry = change.entry
         if entry.operation == CREATE and parse_revision_name(entry.place)[1] > 1:
@@ -186,6 +189,7 @@ def _find_end_of_upgrade(
 
 
 def _leaves_pending(field: JsonObject) -> bool:
+    """Whether the changed field is a revision's status, and was pending before."""
     is_status = field["path"] == ["metadata", "labels", "status"]
     return is_status and get_string(field, "old").startswith("pending-")
 
@@ -256,6 +260,7 @@ def adjust_steps_for_release(
 
 
 def _has_later_revision(own: Sequence[UndoStep], live_revisions: Iterable[JsonObject]) -> bool:
+    """Whether the release has a later live revision that the selected changes did not create."""
     uids = {step.changes[0].entry.uid for step in own}
     first = min(step.revision for step in own)
     for document in live_revisions:
@@ -314,7 +319,7 @@ def skip_with_whole_upgrades(
     obstacles: Mapping[ObjectLocation, StepNote],
     why: StepNote | None = None,
 ) -> list[UndoStep]:
-    """Skip these objects, and the Helm upgrades that they are part of.
+    """Returns the steps, skipping those in `obstacles` and the rest of their Helm upgrades.
 
     So no upgrade is reverted only in part. `why` is the obstacle of an upgrade's other objects.
     """

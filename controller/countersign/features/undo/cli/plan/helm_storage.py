@@ -43,7 +43,7 @@ class Reference(NamedTuple):
 
 
 UNPARSED: Final = Reference("", "", "", "")
-"""It stands for the documents of a manifest that Helm accepts, and PyYAML does not."""
+"""A placeholder for the documents of a manifest that Helm accepts, and PyYAML does not."""
 
 
 def parse_revision_name(place: ObjectLocation) -> tuple[str, int]:
@@ -64,7 +64,7 @@ def holds_revision(place: ObjectLocation, document: JsonObject) -> bool:
 
 
 def unpack_release(place: ObjectLocation, document: JsonObject) -> JsonObject:
-    """The result is empty if the object holds no release. Raises ReleaseTooLargeError."""
+    """Returns Helm's release data in the object, or {} if none. Raises ReleaseTooLargeError."""
     return _inflate(_decode(place, document))
 
 
@@ -86,7 +86,7 @@ def list_manifest(place: ObjectLocation, document: JsonObject) -> list[Reference
 
 @lru_cache(maxsize=32)
 def _list_manifest_once(compressed: bytes) -> list[Reference] | None:
-    """It returns None for a release that is too large, because the cache keeps no exceptions."""
+    """Returns the manifest's objects, or None if it is too large: the cache keeps no exceptions."""
     try:
         release = _inflate(compressed)
         references = parse_manifest(get_string(release, "manifest"))
@@ -103,6 +103,7 @@ def _list_manifest_once(compressed: bytes) -> list[Reference] | None:
 
 
 def _decode(place: ObjectLocation, document: JsonObject) -> bytes:
+    """Returns the gzipped JSON in `data.release`, or b"" if the object is not in Helm's format."""
     is_secret = place.resource == "secrets"
     if is_secret and get_string(document, "type") != _SECRET_TYPE:
         return b""
@@ -116,6 +117,7 @@ def _decode(place: ObjectLocation, document: JsonObject) -> bytes:
 
 
 def _inflate(compressed: bytes) -> JsonObject:
+    """Decompresses and parses a release. Returns {} if corrupt. Raises ReleaseTooLargeError."""
     try:
         text = zlib.decompressobj(16 + zlib.MAX_WBITS).decompress(compressed, _MAX_BYTES + 1)
         # Each value but the first follows one of these characters.
@@ -128,7 +130,7 @@ def _inflate(compressed: bytes) -> JsonObject:
 
 
 def parse_manifest(manifest: str) -> list[Reference]:
-    """Raises ReleaseTooLargeError."""
+    """Returns the objects that a manifest in YAML lists. Raises ReleaseTooLargeError."""
     references = []
     for document in _load_documents(manifest):
         if document is _UNPARSED_DOCUMENT and UNPARSED not in references:
@@ -151,7 +153,7 @@ def parse_manifest(manifest: str) -> list[Reference]:
 
 
 def _load_documents(manifest: str) -> list[object]:
-    """Each document is parsed alone, so that an error in one does not hide the others."""
+    """Parses each YAML document alone, so that an error in one does not hide the others."""
     import yaml  # noqa: PLC0415  # Imported lazily for a fast start
 
     if manifest.count("\n---") > 2 * _MAX_OBJECTS:
@@ -167,7 +169,7 @@ def _load_documents(manifest: str) -> list[object]:
 
 
 def _load_document(text: str, values: Iterator[int]) -> list[object]:
-    """Every scalar becomes a string. `values` counts those of the whole manifest.
+    """Parses YAML, with every scalar as a string. `values` counts those of the whole manifest.
 
     PyYAML's loaders would not do: they reject documents that Helm accepts, such as one that defines
     an anchor twice, and deep nesting crashes the fast ones.
@@ -175,7 +177,7 @@ def _load_document(text: str, values: Iterator[int]) -> list[object]:
     import yaml  # noqa: PLC0415  # Imported lazily for a fast start
 
     documents: list[object] = []
-    stack = [documents]
+    stack = [documents]  # The items of each open collection. A mapping's keys and values alternate.
     anchors: dict[str | None, str] = {}
     for event in yaml.parse(text, getattr(yaml, "CBaseLoader", yaml.BaseLoader)):
         if next(values) > _MAX_VALUES:

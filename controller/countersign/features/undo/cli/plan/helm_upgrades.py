@@ -1,7 +1,8 @@
-"""Adds to a draft the rest of each Helm upgrade of which a part is selected (joins.py).
+"""Adds to a draft plan the rest of each Helm upgrade of which a part is selected (joins.py).
 
-That includes changes that `--since` and `-n` exclude. Otherwise Helm's revisions and the objects
-would disagree. The functions raise CountersignError.
+For example, `--since` may fall in the middle of an upgrade, or `-n` may exclude some of its
+objects. If `undo` reverted only the selected part, Helm's revisions and the objects would disagree.
+The functions raise CountersignError.
 """
 
 from collections import defaultdict
@@ -23,6 +24,7 @@ _LONGEST_UPGRADE: Final = timedelta(days=1)
 
 
 def add_rest_of_upgrades(context: Context, draft: Draft) -> Draft:
+    """Finds the upgrades that the steps are part of, and plans them anew with all their changes."""
     by_release: defaultdict[str, list[HistoryEntry]] = defaultdict(list)
     for step in draft.steps:
         if step.release and step.changes:
@@ -48,9 +50,10 @@ def add_rest_of_upgrades(context: Context, draft: Draft) -> Draft:
 def _merge_steps(
     steps: Sequence[UndoStep], wider: Sequence[UndoStep], upgrades: Sequence[HelmUpgrade]
 ) -> list[UndoStep]:
-    """Of `wider`, it takes only the objects of the releases whose new revisions are genuine.
+    """Returns `steps`, with the newly planned steps for the objects of the upgraded releases.
 
-    An object that cannot be read may be one of them.
+    A release counts only if its new revision is genuine (helm.py). An object that cannot be read
+    may belong to such a release, so its new step is taken too.
     """
     revisions = {upgrade.creation.place for upgrade in upgrades}
     releases = {step.release for step in wider if step.revision and step.place in revisions}
@@ -65,7 +68,7 @@ def _find_selected_upgrades(
     scope: HistoryScope,
     selected: Mapping[str, Sequence[HistoryEntry]],
 ) -> list[HelmUpgrade]:
-    """Returns the upgrades during which one of the `selected` changes of their release was made."""
+    """Returns the upgrades during which a `selected` change of their release was made."""
     revisions = [
         entry
         for entry in history.list_ordinary_entries(scope)
@@ -82,7 +85,10 @@ def _find_selected_upgrades(
 def _list_changes_during(
     context: Context, history: History, upgrades: Sequence[HelmUpgrade]
 ) -> list[HistoryEntry]:
-    """A release can have objects anywhere, so this reads all entries since the first upgrade."""
+    """Returns the entries of all changes that were part of the upgrades.
+
+    A release can have objects anywhere, so this reads all entries since the first upgrade.
+    """
     if not upgrades:
         return []
     scope = HistoryScope(since=min(upgrade.creation.at for upgrade in upgrades))

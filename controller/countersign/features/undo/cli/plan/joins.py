@@ -1,5 +1,7 @@
 """Lists the reasons for which an object joins a plan. No other code adds an object.
 
+A plan has more than the user selected: a Deployment brings the deleted Secret that it mounts.
+
 To add a reason, give `JoinReason` (step.py) a member, and `_JOINS` a row. The row's function adds
 changes or steps to the draft. If it needs the history of another namespace, it widens the draft's.
 To tell the user why, it gives its steps a note (notes.py).
@@ -21,10 +23,11 @@ from countersign.features.undo.cli.select.selection import Selection
 
 class _Timing(Enum):
     BEFORE_STEPS = auto()
-    """These add changes. All changes of one object then become one step."""
+    """The join adds changes. All changes of one object then become one step."""
     ONCE = auto()
+    """The join adds steps, and runs once."""
     REPEATED = auto()
-    """These run again until `add_needed_copies` has checked every step. Keep them together."""
+    """The join repeats until `add_needed_copies` has checked all steps. Keep such rows together."""
 
 
 class _Join(NamedTuple):
@@ -80,7 +83,7 @@ def join_objects(
 def _apply_joins(
     context: Context, draft: Draft, joins: Sequence[_Join], reasons: dict[str, JoinReason]
 ) -> Draft:
-    """Adds to `reasons` the objects that have joined, in that order."""
+    """Returns the draft after these joins, and adds each new object to `reasons` as it joins."""
     for join in joins:
         draft = join.add(context, draft)
         places = [step.place for step in draft.steps]
