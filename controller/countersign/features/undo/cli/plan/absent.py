@@ -52,14 +52,16 @@ class UnmetNeeds(NamedTuple):
     @property
     def failed(self) -> list[Need]:
         """The needs whose objects could not be read because of a server's error."""
-        return [need for need, found in self.unreadable.items() if not found.is_denied]
+        return [need for need, failure in self.unreadable.items() if not failure.is_denied]
 
     @property
     def is_anything_missing(self) -> bool:
         return any(need.is_required for need in self.absent)
 
 
-_Revision = tuple[ObjectLocation, JsonObject]
+class _Revision(NamedTuple):
+    place: ObjectLocation
+    document: JsonObject
 
 
 def find_unmet_needs(kinds: ServedKinds, steps: Sequence[UndoStep], start: int = 0) -> UnmetNeeds:
@@ -69,9 +71,9 @@ def find_unmet_needs(kinds: ServedKinds, steps: Sequence[UndoStep], start: int =
     for step in steps[start:]:
         needs += list_needs(step, kinds)
     revisions = [
-        (step.place, get_resulting_object(step))
+        _Revision(step.place, get_resulting_object(step))
         for step in steps
-        if parse_revision_name(step.place)[1]
+        if parse_revision_name(step.place).revision
     ]
     unreadable = {}
     unstored = []
@@ -92,7 +94,7 @@ def find_unmet_needs(kinds: ServedKinds, steps: Sequence[UndoStep], start: int =
     unmet = check_needs(cluster, _excuse_dropped_objects(needs, revisions, kinds), steps)
     return unmet._replace(
         unreadable={**unmet.unreadable, **unreadable},
-        unchecked=sorted({revision[0] for revision in revisions if _is_unchecked(*revision)}),
+        unchecked=sorted({place for place, stored in revisions if _is_unchecked(place, stored)}),
         unstored=unstored,
     )
 
@@ -134,16 +136,18 @@ def _excuse_dropped_objects(
     the earlier revision, which lists it, is still `deployed`.
     """
     latest: dict[str, _Revision] = {}
-    for revision in sorted(revisions, key=lambda revision: parse_revision_name(revision[0])):
-        latest[parse_revision_name(revision[0])[0]] = revision
-    kept = {}
+    for revision in sorted(revisions, key=lambda revision: parse_revision_name(revision.place)):
+        latest[parse_revision_name(revision.place).release] = revision
+    still_listed = {}
     for release, (place, document) in latest.items():
         if _get_status(document) == "failed":
             with suppress(ReleaseTooLargeError):
-                kept[release] = {found for found, _ in locate_manifest(place, document, kinds)}
+                still_listed[release] = {
+                    item for item, _ in locate_manifest(place, document, kinds)
+                }
     return [
         need._replace(is_required=False)
-        if need.release in kept and need.place not in kept[need.release]
+        if need.release in still_listed and need.place not in still_listed[need.release]
         else need
         for need in needs
     ]
@@ -157,18 +161,20 @@ def read_latest_revisions(cluster: KubectlClient, release: str) -> list[_Revisio
     namespace, _, name = release.partition("/")
     for resource in ("secrets", "configmaps"):  # Helm's two storage drivers
         first = ObjectLocation("", "v1", resource, namespace, f"sh.helm.release.v1.{name}.v1")
-        if not (parse_revision_name(first)[0] and namespace and is_valid_place(first)):
+        if not (parse_revision_name(first).release and namespace and is_valid_place(first)):
             return []
         selector = f"owner=helm,name={name},status in (deployed,uninstalled,failed)"
-        found = []
+        revisions = []
         for revision in list_all_pages(cluster, first.collection_path, selector):
             place = first._replace(name=get_name(revision))
-            if parse_revision_name(place)[0] == release:
-                found.append((place, revision))
-        found.sort(key=lambda revision: parse_revision_name(revision[0]))
-        current = [index for index, pair in enumerate(found) if _get_status(pair[1]) != "failed"]
+            if parse_revision_name(place).release == release:
+                revisions.append(_Revision(place, revision))
+        revisions.sort(key=lambda revision: parse_revision_name(revision.place))
+        current = [
+            index for index, pair in enumerate(revisions) if _get_status(pair[1]) != "failed"
+        ]
         if current:
-            return found[current[-1] :]
+            return revisions[current[-1] :]
     return []
 
 
@@ -194,14 +200,14 @@ def check_needs(
     unreadable = {}
     present = []
     for need in needs:
-        found = live[need.place]
-        if need.place.key in deleted or is_deleted(found):
+        presence = live[need.place]
+        if need.place.key in deleted or is_deleted(presence):
             absent.append(need)
-        elif isinstance(found, Unreadable):
-            unreadable[need] = found
+        elif isinstance(presence, Unreadable):
+            unreadable[need] = presence
         else:
             present.append(need)
-    return _accept_slices(cluster, UnmetNeeds(absent, unreadable, present=present), steps)
+    return _accept_endpoint_slices(cluster, UnmetNeeds(absent, unreadable, present=present), steps)
 
 
 def get_sliced_service(endpoint_slice: JsonObject) -> str:
@@ -209,33 +215,33 @@ def get_sliced_service(endpoint_slice: JsonObject) -> str:
     return get_string(endpoint_slice, "metadata", "labels", SERVICE_LABEL)
 
 
-def _accept_slices(
+def _accept_endpoint_slices(
     cluster: KubectlClient, unmet: UnmetNeeds, steps: Sequence[UndoStep]
 ) -> UnmetNeeds:
     """Drops the need for Endpoints of each Service that has an EndpointSlice, or will get one."""
-    needs = {need for need in unmet.absent if need.relation is Relation.ENDPOINTS}
-    sliced = set()
+    endpoint_needs = {need for need in unmet.absent if need.relation is Relation.ENDPOINTS}
+    services_with_slices = set()
     for step in steps:
         if step.writes and step.place.qualified_resource == SLICES.qualified_resource:
-            sliced.add((step.place.namespace, get_sliced_service(step.wanted)))
-    unknown = {}
-    for namespace in {need.place.namespace for need in needs}:
+            services_with_slices.add((step.place.namespace, get_sliced_service(step.wanted)))
+    failed_lists = {}
+    for namespace in {need.place.namespace for need in endpoint_needs}:
         try:
-            for found in list_all_pages(
+            for endpoint_slice in list_all_pages(
                 cluster, SLICES._replace(namespace=namespace).collection_path
             ):
-                sliced.add((namespace, get_sliced_service(found)))
+                services_with_slices.add((namespace, get_sliced_service(endpoint_slice)))
         except KubectlError as error:
-            unknown[namespace] = Unreadable(error)
+            failed_lists[namespace] = Unreadable(error)
     absent = []
     unreadable = dict(unmet.unreadable)
     for need in unmet.absent:
-        if need not in needs:
+        if need not in endpoint_needs:
             absent.append(need)
-        elif (need.place.namespace, need.place.name) in sliced:
+        elif (need.place.namespace, need.place.name) in services_with_slices:
             continue
-        elif need.place.namespace in unknown:
-            unreadable[need] = unknown[need.place.namespace]
+        elif need.place.namespace in failed_lists:
+            unreadable[need] = failed_lists[need.place.namespace]
         else:
             absent.append(need)
     return unmet._replace(absent=absent, unreadable=unreadable)

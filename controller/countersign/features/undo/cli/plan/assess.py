@@ -10,7 +10,7 @@ from enum import StrEnum
 from typing import Final
 
 from countersign.features.undo.cli.plan.losses import stands_for_data
-from countersign.features.undo.cli.plan.notes import StepCause
+from countersign.features.undo.cli.plan.notes import NoteReason
 from countersign.features.undo.cli.plan.objects import plan_recreation, plan_revert
 from countersign.features.undo.cli.plan.rewind import Rewind, list_unreverted_fields
 from countersign.features.undo.cli.plan.step import UndoAction, UndoStep
@@ -46,13 +46,13 @@ class UndoState(StrEnum):
 
 
 _STATES: Final = {
-    StepCause.CANNOT_SHRINK: UndoState.CANNOT_SHRINK,
-    StepCause.CLUSTER_NAME_TAKEN: UndoState.CHANGED_SINCE,
-    StepCause.HOOK_RAN_AGAIN: UndoState.NEEDS_REPLACE,
-    StepCause.IMMUTABLE: UndoState.IMMUTABLE,
-    StepCause.MAY_DELETE_DATA: UndoState.MAY_DELETE_DATA,
-    StepCause.NAME_TAKEN: UndoState.NEEDS_REPLACE,
-    StepCause.WOULD_RUN_AGAIN: UndoState.WOULD_RUN_AGAIN,
+    NoteReason.CANNOT_SHRINK: UndoState.CANNOT_SHRINK,
+    NoteReason.CLUSTER_NAME_TAKEN: UndoState.CHANGED_SINCE,
+    NoteReason.HOOK_RAN_AGAIN: UndoState.NEEDS_REPLACE,
+    NoteReason.IMMUTABLE: UndoState.IMMUTABLE,
+    NoteReason.MAY_DELETE_DATA: UndoState.MAY_DELETE_DATA,
+    NoteReason.NAME_TAKEN: UndoState.NEEDS_REPLACE,
+    NoteReason.WOULD_RUN_AGAIN: UndoState.WOULD_RUN_AGAIN,
 }
 
 
@@ -63,14 +63,14 @@ def assess_changes(
 
     Changes that the API server is known not to have stored are left out.
     """
-    if StepCause.UNREADABLE in step.causes:
-        return [(each, UndoState.UNREADABLE) for each in changes if each.selected]
-    if step.causes.isdisjoint({StepCause.MALFORMED, StepCause.READ_FAILED}):
+    if NoteReason.UNREADABLE in step.note_reasons:
+        return [(change, UndoState.UNREADABLE) for change in changes if change.selected]
+    if step.note_reasons.isdisjoint({NoteReason.MALFORMED, NoteReason.READ_FAILED}):
         with suppress(*MALFORMED_DATA_ERRORS):
             rewind = Rewind(step.live)
             stored = reversed(select_changes_persisted_by_api_server(changes, step.live))
-            return [(each, _assess(step, each, rewind)) for each in stored if each.selected]
-    return [(each, UndoState.UNKNOWN) for each in changes if each.selected]
+            return [(change, _assess(step, change, rewind)) for change in stored if change.selected]
+    return [(change, UndoState.UNKNOWN) for change in changes if change.selected]
 
 
 def _assess(step: UndoStep, change: RecordedChange, rewind: Rewind) -> UndoState:
@@ -94,7 +94,7 @@ def _assess(step: UndoStep, change: RecordedChange, rewind: Rewind) -> UndoState
 def _assess_creation(step: UndoStep, change: RecordedChange) -> UndoState:
     if change.entry.uid != get_uid(step.live):
         return UndoState.GONE
-    if stands_for_data(step.place, {}, ()) or StepCause.NEW_WITH_DATA in step.causes:
+    if stands_for_data(step.place, {}, ()) or NoteReason.NEW_WITH_DATA in step.note_reasons:
         return UndoState.MAY_HOLD_DATA
     return UndoState.NEEDS_CREATED
 
@@ -115,4 +115,6 @@ def _assess_update(step: UndoStep, change: RecordedChange, reverted_fields: int)
 
 def _find_state(step: UndoStep, otherwise: UndoState) -> UndoState:
     """Returns the first of `_STATES` that the step's notes or obstacles imply, or `otherwise`."""
-    return next((state for cause, state in _STATES.items() if cause in step.causes), otherwise)
+    return next(
+        (state for reason, state in _STATES.items() if reason in step.note_reasons), otherwise
+    )

@@ -9,7 +9,7 @@ from contextlib import suppress
 from typing import Final
 
 from countersign.cli.cluster.kubectl import KubectlClient, KubectlError
-from countersign.features.undo.cli.plan.notes import StepCause
+from countersign.features.undo.cli.plan.notes import NoteReason
 from countersign.features.undo.cli.plan.step import UndoAction, UndoStep
 from countersign.features.undo.cli.read.live import list_all_pages
 from countersign.features.undo.history.entry import ObjectLocation
@@ -17,7 +17,7 @@ from countersign.kube.document import JsonObject, get_mapping, get_string
 
 _AUTOSCALERS: Final = ObjectLocation("autoscaling", "v2", "horizontalpodautoscalers", "", "")
 _REPLICAS: Final = "spec.replicas"
-_CONFLICTS: Final = (StepCause.CHANGED_SINCE, StepCause.NAME_TAKEN)
+_CONFLICTS: Final = (NoteReason.CHANGED_SINCE, NoteReason.NAME_TAKEN)
 
 
 def excuse_autoscaled_replicas(
@@ -62,17 +62,19 @@ def _get_target(autoscaler: JsonObject) -> tuple[str, str]:
 
 
 def _has_conflict_in_replicas(step: UndoStep) -> bool:
-    return any(note.cause in _CONFLICTS and _REPLICAS in note.details[0] for note in step.obstacles)
+    return any(
+        note.reason in _CONFLICTS and _REPLICAS in note.details[0] for note in step.obstacles
+    )
 
 
 def _drop_conflict(step: UndoStep) -> UndoStep:
     """Removes `spec.replicas` from the step's conflicts, whose first detail lists their fields."""
     obstacles = []
     for note in step.obstacles:
-        if note.cause not in _CONFLICTS:
+        if note.reason not in _CONFLICTS:
             obstacles.append(note)
         elif others := [field for field in note.details[0] if field != _REPLICAS]:
-            obstacles.append(note.cause.of(others))
+            obstacles.append(note.reason.of(others))
     open_fields = [field for field in step.open_fields if field != _REPLICAS]
     step = step._replace(obstacles=obstacles, open_fields=open_fields)
     if obstacles or step.writes:

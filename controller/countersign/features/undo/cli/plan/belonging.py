@@ -29,7 +29,7 @@ from countersign.features.undo.cli.plan.needs import (
     get_resulting_object,
     list_needs,
 )
-from countersign.features.undo.cli.plan.notes import StepCause, StepNote
+from countersign.features.undo.cli.plan.notes import NoteReason, StepNote
 from countersign.features.undo.cli.plan.step import UndoStep
 from countersign.features.undo.cli.read.cascades import (
     is_by_controller,
@@ -65,7 +65,7 @@ class Link(NamedTuple):
     shop/web has a link with the key "is services shop/web", and that Service's step has this key.
     """
 
-    cause: StepCause
+    reason: NoteReason
     key: str
 
 
@@ -74,17 +74,17 @@ def list_links(deletion: RecordedChange) -> Iterator[Link]:
     place = deletion.entry.place
     document = get_mapping(deletion.body, "object")
     for uid in deletion.entry.owners:
-        yield Link(StepCause.WENT_WITH, f"uid {uid}")
-    yield Link(StepCause.IN_RELEASE, f"release {get_annotated_release(document)}")
+        yield Link(NoteReason.WENT_WITH, f"uid {uid}")
+    yield Link(NoteReason.IN_RELEASE, f"release {get_annotated_release(document)}")
     for callback in list_callbacks(place, document):
-        yield Link(StepCause.CALLS, f"is {callback.service.key}")
+        yield Link(NoteReason.CALLS, f"is {callback.service.key}")
     for account in _list_bound_accounts(place, document):
-        yield Link(StepCause.BINDS, f"is {account}")
-    yield Link(StepCause.USED_BY, f"needs {place.key}")
+        yield Link(NoteReason.BINDS, f"is {account}")
+    yield Link(NoteReason.USED_BY, f"needs {place.key}")
     if place.qualified_resource == DEFINITIONS:
-        yield Link(StepCause.USED_BY, f"operates {place.name.partition('.')[2]}")
+        yield Link(NoteReason.USED_BY, f"operates {place.name.partition('.')[2]}")
     elif place.qualified_resource == _CLUSTER_ROLES:
-        yield Link(StepCause.USED_BY, _AGGREGATES)
+        yield Link(NoteReason.USED_BY, _AGGREGATES)
 
 
 def _list_keys(step: UndoStep, kinds: Kinds) -> Iterator[str]:
@@ -94,8 +94,8 @@ def _list_keys(step: UndoStep, kinds: Kinds) -> Iterator[str]:
     yield f"is {step.place.key}"
     if step.release.startswith(f"{step.place.namespace}/"):
         yield f"release {step.release}"
-    for name in _list_needed_names(step, document, kinds):
-        yield f"needs {name}"
+    for key in _list_needed_keys(step, document, kinds):
+        yield f"needs {key}"
     for group in _list_operated_groups(step.place, document):
         yield f"operates {group}"
     if step.place.qualified_resource == _CLUSTER_ROLES and get_mapping(document, "aggregationRule"):
@@ -129,18 +129,18 @@ class Application:
         """Returns why the deleted object belongs to the application, or None if it does not."""
         for link in list_links(deletion):
             for step in self.steps_by_key.get(link.key, ()):
-                if link.cause is StepCause.WENT_WITH:
+                if link.reason is NoteReason.WENT_WITH:
                     if is_collected_with(deletion.entry, step.deletions[-1].entry):
-                        return link.cause.of(step.place)
+                        return link.reason.of(step.place)
                 elif self._holds(link, deletion, step):
-                    return link.cause.of(step.place, step.release)
+                    return link.reason.of(step.place, step.release)
         return None
 
     def _holds(self, link: Link, deletion: RecordedChange, step: UndoStep) -> bool:
         # A revision of its release must return too, unless the release has survived and lacks it.
         """Whether a link whose key matches the step also meets this module's other conditions."""
         is_lacking = deletion.entry.place.key in self._absent
-        if link.cause is StepCause.IN_RELEASE and not (step.revision or is_lacking):
+        if link.reason is NoteReason.IN_RELEASE and not (step.revision or is_lacking):
             return False
         document = get_mapping(deletion.body, "object")
         if link.key == _AGGREGATES and not aggregates(get_resulting_object(step), document):
@@ -149,12 +149,12 @@ class Application:
 
     def _went_together(self, deletion: HistoryEntry, step: UndoStep, link: Link) -> bool:
         """Whether both were deleted within minutes, and by one user if the link requires that."""
-        needs_same_requester = link.cause in (StepCause.BINDS, StepCause.USED_BY)
-        own = step.deletions[-1].entry
-        for entry in (own, self._roots.get(own.uid, own)):
-            is_same_requester = bool(deletion.author) and deletion.username == entry.username
+        needs_same_user = link.reason in (NoteReason.BINDS, NoteReason.USED_BY)
+        restored = step.deletions[-1].entry
+        for entry in (restored, self._roots.get(restored.uid, restored)):
+            is_same_user = not deletion.is_by_kubernetes and deletion.username == entry.username
             is_near = abs(deletion.at - entry.at) <= LONGEST_PRUNE
-            if is_near and (is_same_requester or not needs_same_requester):
+            if is_near and (is_same_user or not needs_same_user):
                 return True
         return False
 
@@ -168,12 +168,12 @@ def map_deletions_by_people(history: History) -> dict[ObjectLocation, HistoryEnt
     roots = map_roots(entries)
     deletions = sorted(list_deletions_not_by_undo(Cascades(entries)), key=lambda entry: entry.at)
     latest = {entry.place: entry for entry in deletions}
-    found = {}
+    by_people = {}
     for place, entry in latest.items():
         cause = roots.get(entry.uid, entry) if is_by_controller(entry) else entry
         if not is_by_controller(cause) and entry.name not in history.undone:
-            found[place] = cause
-    return found
+            by_people[place] = cause
+    return by_people
 
 
 def select_deletions_by_others(
@@ -183,7 +183,9 @@ def select_deletions_by_others(
 
     These may have been on purpose, as when a security engineer revokes a binding in an incident.
     """
-    selected = [change.entry for change in changes if change.selected and change.entry.author]
+    selected = [
+        change.entry for change in changes if change.selected and not change.entry.is_by_kubernetes
+    ]
     if not selected:  # Kubernetes made them all, for somebody unknown.
         return {}
     requesters = {entry.username for entry in selected} | {entry.author for entry in selected}
@@ -214,7 +216,7 @@ def _list_operated_groups(place: ObjectLocation, document: JsonObject) -> set[st
     return groups
 
 
-def _list_needed_names(step: UndoStep, document: JsonObject, kinds: Kinds) -> Iterator[str]:
+def _list_needed_keys(step: UndoStep, document: JsonObject, kinds: Kinds) -> Iterator[str]:
     """Yields the `ObjectLocation.key` of the object's role, classes, CRD and its pods' needs."""
     for need in list_needs(step, kinds):
         if need.relation in (Relation.PODS, Relation.ROLE):

@@ -33,8 +33,8 @@ class Callback(NamedTuple):
         Operations, selectors and conditions are ignored, so the answer may be yes too often.
         """
         return any(
-            own_group in ("*", group) and own_resource in ("*", "*/*", resource)
-            for own_group, own_resource in self.kinds
+            rule_group in ("*", group) and rule_resource in ("*", "*/*", resource)
+            for rule_group, rule_resource in self.kinds
         )
 
 

@@ -26,7 +26,7 @@ _ASSIGNED_SERVICE_FIELDS: Final = ("clusterIP", "clusterIPs", "nodePort", "healt
 
 def name_fields(fields: Iterable[JsonObject]) -> list[str]:
     """Returns the fields' paths as text, except that of kubectl's last-applied annotation."""
-    shown = (each for each in fields if each["path"][-1] != LAST_APPLIED_ANNOTATION)
+    shown = (field for field in fields if field["path"][-1] != LAST_APPLIED_ANNOTATION)
     return list(map(format_field_path, shown))
 
 
@@ -35,9 +35,9 @@ def compare_with_recreated(
 ) -> list[Json]:
     """Returns the fields that differ, ignoring restarts and added labels and annotations."""
     expected = _normalize(place, wanted)
-    for row in find_add_ons(place, wanted):
-        if row.tolerated:
-            _adopt_value(expected, live, row.tolerated)
+    for add_on in find_add_ons(place, wanted):
+        if add_on.tolerated:
+            _adopt_value(expected, live, add_on.tolerated)
     fields = diff_fields(expected, _normalize(place, live), omit_new_values=True)
     fields = [field for field in fields if field["path"][-1] != RESTARTED_AT]
     return [field for field in fields if "old" in field or field["path"][0] != "metadata"]
@@ -56,16 +56,16 @@ def _normalize(place: ObjectLocation, document: JsonObject) -> Json:
     """Returns the object without the fields that may differ just because it was recreated."""
     if place.qualified_resource == CLAIMS:
         return {"spec": {"volumeName": get_volume_name(document)}}
-    made = build_restore_manifest(place, document)
+    manifest = build_restore_manifest(place, document)
     if place.qualified_resource == "jobs.batch":
-        return strip_metadata_and_status(made)
+        return strip_metadata_and_status(manifest)
     if place.qualified_resource == "services":
-        for part in (made.get("spec", {}), *get_list(made, "spec", "ports")):
+        for part in (manifest.get("spec", {}), *get_list(manifest, "spec", "ports")):
             for member in _ASSIGNED_SERVICE_FIELDS:
                 part.pop(member, None)
     if not place.namespace:
-        _drop_injected_fields(made)
-    return made
+        _drop_injected_fields(manifest)
+    return manifest
 
 
 def _drop_injected_fields(manifest: Json) -> None:

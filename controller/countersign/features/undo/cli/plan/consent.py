@@ -24,7 +24,7 @@ from countersign.features.undo.cli.context import Context
 from countersign.features.undo.cli.plan.consent_facts import describe_privileged_steps
 from countersign.features.undo.cli.plan.grants import GrantChecker
 from countersign.features.undo.cli.plan.helm import skip_with_whole_upgrades
-from countersign.features.undo.cli.plan.notes import StepCause
+from countersign.features.undo.cli.plan.notes import NoteReason
 from countersign.features.undo.cli.plan.planner import Plan
 from countersign.features.undo.cli.plan.privileges import find_privileged_steps
 from countersign.features.undo.cli.plan.step import UndoAction, UndoStep
@@ -66,7 +66,7 @@ def _confirm_single_objects(context: Context, plan: Plan) -> Plan:
         name = plan.names.describe(step.place)
         if not _ask_about_object(context, step, name, step.question.describe(plan.names)):
             declined[step.place] = step.question
-    why = StepCause.UPGRADE_DECLINED.of(list(map(plan.names.describe, declined)))
+    why = NoteReason.UPGRADE_DECLINED.of(list(map(plan.names.describe, declined)))
     return plan._replace(steps=skip_with_whole_upgrades(plan.steps, declined, why))
 
 
@@ -122,21 +122,23 @@ def _confirm_possible_operators(context: Context, plan: Plan) -> Plan:
 
 
 def _confirm_privileged_steps(
-    context: Context, plan: Plan, found: Collection[ObjectLocation]
+    context: Context, plan: Plan, privileged: Collection[ObjectLocation]
 ) -> Plan:
     """Asks before `undo` writes objects that could give somebody more permissions.
 
     If the user declines, only those steps and the ones that depend on them are skipped. So a forged
     history entry cannot stop the rest of the undo.
     """
-    if context.options.privileged or not found:
+    if context.options.privileged or not privileged:
         return plan
-    steps = skip_with_whole_upgrades(plan.steps, dict.fromkeys(found, StepCause.PRIVILEGED.of()))
-    if any(step.is_from_outside and step.place in found for step in steps):
+    steps = skip_with_whole_upgrades(
+        plan.steps, dict.fromkeys(privileged, NoteReason.PRIVILEGED.of())
+    )
+    if any(step.is_from_outside and step.place in privileged for step in steps):
         steps = list(map(_skip_if_from_outside, steps))
     if context.options.dry_run:
         return plan._replace(steps=steps)
-    review = format_command("changes", plan.names.describe(next(iter(found))))
+    review = format_command("changes", plan.names.describe(next(iter(privileged))))
     context.terminal.print_line(
         "Somebody could have forged the copies of the privileged objects, so undo asks first. "
         f"To see the first copy, run: {review}"
@@ -157,23 +159,23 @@ def _show_privileged_steps(context: Context, plan: Plan) -> dict[ObjectLocation,
     own_namespaces = context.reader.store.own_namespaces
     access = LiveAccess(context.cluster)
     grants = GrantChecker(context, plan.history, access, writes)
-    found: dict[ObjectLocation, str] = {}
+    privileged: dict[ObjectLocation, str] = {}
     warnings = []
     try:
-        found |= find_privileged_steps(access, writes, plan.records, own_namespaces)
-        found |= grants.find_bindings_of_removed_agents()
+        privileged |= find_privileged_steps(access, writes, plan.records, own_namespaces)
+        privileged |= grants.find_bindings_of_removed_agents()
     except CountersignError as error:
         if not context.options.privileged:  # The plan depends on the answer.
             raise
         warnings.append(f"Warning: undo cannot tell which objects are privileged: {error}")
-    if found:
+    if privileged:
         heading = "This undo uses your permissions to write privileged objects:"
         context.terminal.print_line(style_yellow(heading))
-        for line in describe_privileged_steps(plan, found):
+        for line in describe_privileged_steps(plan, privileged):
             context.terminal.print_line(f"  {line}")
     for warning in (*warnings, *grants.describe_privileged_workloads()):
         context.terminal.print_line(style_yellow(sanitize_line(warning)))
-    return found
+    return privileged
 
 
 def _skip_if_from_outside(step: UndoStep) -> UndoStep:
@@ -182,7 +184,7 @@ def _skip_if_from_outside(step: UndoStep) -> UndoStep:
     Otherwise `undo` would still restore other teams' objects of a CRD that the user has declined.
     """
     if step.is_from_outside and step.writes:
-        return step.skip(StepCause.WITH_PRIVILEGED.of())
+        return step.skip(NoteReason.WITH_PRIVILEGED.of())
     return step
 
 
@@ -195,10 +197,10 @@ def _confirm_namespaces(context: Context, plan: Plan) -> Plan:
     for step in plan.steps:
         by_namespace[step.place.effective_namespace].append(step)
     declined: dict[ObjectLocation, UndoStep] = {}
-    for place, found in read_live_objects(context.cluster, plan.namespaces).items():
+    for place, live in read_live_objects(context.cluster, plan.namespaces).items():
         steps = by_namespace[place.name]
-        if isinstance(found, Present) and get_uid(found.document) not in begun:
-            skipped = _confirm_recreated_namespace(context, plan, steps, found.document)
+        if isinstance(live, Present) and get_uid(live.document) not in begun:
+            skipped = _confirm_recreated_namespace(context, plan, steps, live.document)
         else:
             skipped = _confirm_mixed_namespaces(context, plan, steps, begun)
         declined |= {step.place: step for step in skipped}
@@ -229,8 +231,10 @@ def _confirm_recreated_namespace(
         return []
     context.terminal.print_line(style_yellow(_describe_new_namespace(namespace, context.now)))
     # The Namespace's own step is skipped too, or it would be recorded as created by `undo`.
-    own = [step for step in steps if not step.place.namespace and step.action is UndoAction.FINISH]
-    skipped = [step.skip(StepCause.NAMESPACE_RECREATED.of()) for step in (*older, *own)]
+    finishing = [
+        step for step in steps if not step.place.namespace and step.action is UndoAction.FINISH
+    ]
+    skipped = [step.skip(NoteReason.NAMESPACE_RECREATED.of()) for step in (*older, *finishing)]
     question = (
         "Everyone with access to the new namespace will be able to read the restored data. "
         "Restore into it?"
@@ -261,7 +265,7 @@ def _confirm_mixed_namespaces(
         f"which may have been another team's: {names}."
     )
     context.terminal.print_line(style_yellow(warning))
-    skipped = [step.skip(StepCause.OTHER_NAMESPACE.of()) for step in others]
+    skipped = [step.skip(NoteReason.OTHER_NAMESPACE.of()) for step in others]
     question = (
         "Everyone with access to the restored namespace will be able to read their data. "
         "Restore them into it?"
@@ -281,7 +285,7 @@ def _ask_about_namespace(
     if context.options.dry_run:
         if not stops:
             return skipped
-        why = StepCause.WITH_NAMESPACE.of(skipped[0].place.namespace)
+        why = NoteReason.WITH_NAMESPACE.of(skipped[0].place.namespace)
         return [*(step.skip(why) for step in plan.steps if step.writes), *skipped]
     try:
         require_confirmation(context.terminal, question, "--into-existing")
@@ -327,10 +331,10 @@ def _identify_restored_namespace(steps: Sequence[UndoStep]) -> JsonObject:
             if get_uid(deleted):
                 return deleted
     entries = [change.entry for step in steps for change in (*step.deletions, *step.changes)]
-    known = [entry for entry in entries if entry.namespace_uid]
-    if not known:
+    with_uid = [entry for entry in entries if entry.namespace_uid]
+    if not with_uid:
         return {}
-    latest = max(known, key=lambda entry: entry.at)
+    latest = max(with_uid, key=lambda entry: entry.at)
     return {"metadata": {"name": latest.place.effective_namespace, "uid": latest.namespace_uid}}
 
 
@@ -341,7 +345,9 @@ def _is_from_other_namespace(step: UndoStep, namespace: JsonObject) -> bool:
     with its name.
     """
     is_coming = (
-        step.writes or step.action is UndoAction.DIFFERS or StepCause.CLAIM_TAKEN in step.causes
+        step.writes
+        or step.action is UndoAction.DIFFERS
+        or NoteReason.CLAIM_TAKEN in step.note_reasons
     )
     if not (is_coming and step.changes and step.place.namespace == get_name(namespace)):
         return False

@@ -68,7 +68,7 @@ def _name_deleters(
     latest_first = []
     for entry in sorted([*selected, *later], key=lambda entry: entry.at, reverse=True):
         # If Kubernetes deleted it, name the user who deleted its owner or namespace.
-        cause = entry if entry.author else roots.get(entry.uid, entry)
+        cause = roots.get(entry.uid, entry) if entry.is_by_kubernetes else entry
         latest_first.append(name_requester(cause))
     return ", and later by ".join(reversed(dict.fromkeys(latest_first)))
 

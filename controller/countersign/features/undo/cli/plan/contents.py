@@ -12,7 +12,7 @@ from collections.abc import Sequence
 from countersign.api.built_in_groups import BUILT_IN_GROUPS
 from countersign.features.undo.cli.context import Context
 from countersign.features.undo.cli.plan.draft import Draft
-from countersign.features.undo.cli.plan.notes import StepCause
+from countersign.features.undo.cli.plan.notes import NoteReason
 from countersign.features.undo.cli.plan.step import UndoAction, UndoStep
 from countersign.features.undo.cli.read.cascades import load_cascades
 from countersign.features.undo.cli.read.claims import mounts_claim
@@ -76,8 +76,8 @@ def _drop_surviving_claims(
     saved = [change.entry.place for change in changes if change.is_from_operator]
     surviving = {
         place
-        for place, found in try_reading_live_objects(context.cluster, saved).items()
-        if is_alive(found) and get_uid(found.document) in uids
+        for place, live in try_reading_live_objects(context.cluster, saved).items()
+        if is_alive(live) and get_uid(live.document) in uids
     }
     return [
         change
@@ -101,9 +101,9 @@ def _reopen_for_released_volumes(
     reopened = []
     for change in changes:
         deleted = get_mapping(change.body, "object")
-        is_user = any(mounts_claim(deleted, claim) for claim in claims)
-        is_open = is_gone or is_user or change.entry.place in claims
-        reopened.append(change._replace(undone=change.undone and not is_open))
+        is_mounting = any(mounts_claim(deleted, claim) for claim in claims)
+        reopens = is_gone or is_mounting or change.entry.place in claims
+        reopened.append(change._replace(undone=change.undone and not reopens))
     return reopened
 
 
@@ -143,19 +143,19 @@ def reopen_named_changes(context: Context, draft: Draft) -> Draft:
     live = try_reading_live_objects(context.cluster, {entry.place for entry in named})
     changes = []
     for change in draft.changes:
-        is_open = change.entry in named and is_deleted(live[change.entry.place])
-        changes.append(change._replace(undone=False) if is_open else change)
+        reopens = change.entry in named and is_deleted(live[change.entry.place])
+        changes.append(change._replace(undone=False) if reopens else change)
     return draft._replace(changes=changes)
 
 
 def add_disks_of_namespaces(context: Context, draft: Draft) -> Draft:
     """Adds the retained PVCs of the deleted namespaces, if the history has no copy of them."""
     changes = list(draft.changes)
-    known = {change.entry.place for change in changes if change.selected}
+    planned = {change.entry.place for change in changes if change.selected}
     for namespace in draft.selection.deleted_namespaces:
         claims = find_claims_without_entries(namespace, draft.selection.cascades, context.records)
-        changes += [claim for claim in claims if claim.entry.place not in known]
-        known.update(claim.entry.place for claim in claims)
+        changes += [claim for claim in claims if claim.entry.place not in planned]
+        planned.update(claim.entry.place for claim in claims)
     return draft._replace(changes=changes)
 
 
@@ -180,12 +180,12 @@ def find_claims_without_entries(
 def add_objects_without_copies(context: Context, draft: Draft) -> Draft:
     """Adds a step that only reports the loss, for each deleted object that has no copy."""
     missing = list_objects_without_copies(draft.selection.records, draft.changes)
-    known = {change.entry.place for change in draft.changes if change.selected}
-    live = try_reading_live_objects(context.cluster, {item.place for item in missing} - known)
+    planned = {change.entry.place for change in draft.changes if change.selected}
+    live = try_reading_live_objects(context.cluster, {item.place for item in missing} - planned)
     lost = [
-        UndoStep(UndoAction.CANNOT, place, (), {}, {}, obstacles=[StepCause.NO_COPY.of()])
-        for place, found in live.items()
-        if not isinstance(found, Present)
+        UndoStep(UndoAction.CANNOT, place, (), {}, {}, obstacles=[NoteReason.NO_COPY.of()])
+        for place, presence in live.items()
+        if not isinstance(presence, Present)
     ]
     return draft._replace(steps=[*draft.steps, *lost])
 
@@ -194,7 +194,7 @@ def list_objects_without_copies(
     records: Sequence[DeletionRecord], changes: Sequence[RecordedChange]
 ) -> list[InventoryItem]:
     """Returns the objects that existed when a deletion was approved, and that `changes` lack."""
-    seen = []
+    inventory = []
     for record in records:
-        seen += parse_inventory(record.inventory)
-    return find_objects_missing_from_history(seen, (change.entry for change in changes))
+        inventory += parse_inventory(record.inventory)
+    return find_objects_missing_from_history(inventory, (change.entry for change in changes))

@@ -44,20 +44,20 @@ def check_add_ons(cluster: KubectlClient, steps: Sequence[UndoStep]) -> list[Und
     """Gives restores and replacements their questions and warnings from add_ons.py."""
     written = {step.place: step.wanted or None for step in steps if step.writes}
 
-    def find(place: ObjectLocation) -> JsonObject | None:
+    def find_object(place: ObjectLocation) -> JsonObject | None:
         """Returns the object as it will be after the undo: None if absent, {} if unreadable."""
         if place in written:
             return written[place]
-        found = try_reading_live_objects(cluster, [place])[place]
-        if isinstance(found, Unreadable):
+        live = try_reading_live_objects(cluster, [place])[place]
+        if isinstance(live, Unreadable):
             return {}
-        return None if is_deleted(found) else get_document(found)
+        return None if is_deleted(live) else get_document(live)
 
     def check(step: UndoStep) -> UndoStep:
         """Adds the first harm found. A note with a remedy becomes the question, if none is set."""
-        for row in find_add_ons(step.place, step.wanted):
-            if row.check and (note := row.check(step, find)):
-                if note.cause.remedy and not step.question:
+        for add_on in find_add_ons(step.place, step.wanted):
+            if add_on.check and (note := add_on.check(step, find_object)):
+                if note.reason.remedy and not step.question:
                     return step._replace(question=note)
                 return step._replace(warning=note)
         return step

@@ -7,7 +7,7 @@ from collections.abc import Sequence
 from typing import Final
 
 from countersign.cli.cluster.kubectl import KubectlClient, KubectlError
-from countersign.features.undo.cli.plan.notes import StepCause
+from countersign.features.undo.cli.plan.notes import NoteReason
 from countersign.features.undo.cli.plan.step import UndoAction, UndoStep
 from countersign.features.undo.cli.read.live import list_all_pages
 from countersign.kube.document import JsonObject, copy_json, get_name, get_string
@@ -31,12 +31,12 @@ def leave_default_to_successor(
         successors = _list_other_defaults(cluster, step, steps)
     except KubectlError as error:
         if not error.is_forbidden:
-            return step.skip(StepCause.READ_FAILED.of(str(error)))
-        note = StepCause.DEFAULT_UNKNOWN.of()
+            return step.skip(NoteReason.READ_FAILED.of(str(error)))
+        note = NoteReason.DEFAULT_UNKNOWN.of()
     else:
         if not successors:
             return step
-        note = StepCause.DEFAULT_TAKEN.of(successors)
+        note = NoteReason.DEFAULT_TAKEN.of(successors)
     wanted = copy_json(dict(step.wanted))
     for key in _DEFAULT_ANNOTATIONS:
         wanted["metadata"]["annotations"].pop(key, None)

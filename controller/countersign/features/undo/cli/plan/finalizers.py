@@ -19,7 +19,7 @@ from countersign.api.pod_kinds import BUILT_IN_POD_KINDS
 from countersign.features.undo.cli.context import Context
 from countersign.features.undo.cli.plan.draft import Draft
 from countersign.features.undo.cli.plan.helm import skip_with_whole_upgrades
-from countersign.features.undo.cli.plan.notes import StepCause, StepNote
+from countersign.features.undo.cli.plan.notes import NoteReason, StepNote
 from countersign.features.undo.cli.plan.step import UndoAction, UndoStep
 from countersign.features.undo.cli.read.cascades import is_near_any
 from countersign.features.undo.cli.read.claims import get_pod_spec
@@ -53,6 +53,16 @@ class Blockers(NamedTuple):
     """The steps that the user lacks the permission to check, each with its obstacle if declined."""
 
 
+class CheckedSteps(NamedTuple):
+    steps: list[UndoStep]
+    blockers: Blockers
+
+
+class _Deletions(NamedTuple):
+    accident: list[HistoryEntry]
+    nearby: list[HistoryEntry]
+
+
 class _Danger(NamedTuple):
     """The held objects whose operator a step could start. `unreadable` says why that is unsure."""
 
@@ -60,9 +70,7 @@ class _Danger(NamedTuple):
     unreadable: Unreadable | None = None
 
 
-def hold_back_operators(
-    context: Context, draft: Draft, steps: Sequence[UndoStep]
-) -> tuple[list[UndoStep], Blockers]:
+def hold_back_operators(context: Context, draft: Draft, steps: Sequence[UndoStep]) -> CheckedSteps:
     """Skips the steps whose objects wait for finalizers, and those that could run finalizers.
 
     `steps` are the draft's, without those that `--except` names. Raises KubectlError.
@@ -71,22 +79,24 @@ def hold_back_operators(
     blocking: set[HeldObject] = set()
     checked = []
     for step in steps:
-        is_open = step.deletions and step.action is not UndoAction.NOTHING
-        held = reader.list_awaited([step.live]) if is_open else []
+        is_unrestored = step.deletions and step.action is not UndoAction.NOTHING
+        held = reader.list_awaited([step.live]) if is_unrestored else []
         blocking.update(held)
-        checked.append(step.skip(StepCause.AWAITS_FINALIZERS.of()) if held else step)
+        checked.append(step.skip(NoteReason.AWAITS_FINALIZERS.of()) if held else step)
     obstacles = {}
     doubts = {}
     for place, danger in _find_dangers(context, reader, draft, checked).items():
         names = name_held_objects(danger.held)
         if danger.unreadable is None:
             blocking.update(danger.held)
-            obstacles[place] = StepCause.WOULD_FINISH_DELETION.of(names)
+            obstacles[place] = NoteReason.WOULD_FINISH_DELETION.of(names)
         elif danger.unreadable.is_denied:
-            doubts[place] = StepCause.MAY_FINISH_DELETION.of(names, "you lack the permission")
+            doubts[place] = NoteReason.MAY_FINISH_DELETION.of(names, "you lack the permission")
         else:
-            obstacles[place] = StepCause.MAY_FINISH_DELETION.of(names, danger.unreadable.error)
-    return skip_with_whole_upgrades(checked, obstacles), Blockers(list(blocking), doubts)
+            obstacles[place] = NoteReason.MAY_FINISH_DELETION.of(names, danger.unreadable.error)
+    return CheckedSteps(
+        skip_with_whole_upgrades(checked, obstacles), Blockers(list(blocking), doubts)
+    )
 
 
 def _find_dangers(
@@ -106,7 +116,7 @@ def _find_dangers(
     if not (may_have_grants or any(is_custom_resource_group(place.group) for place in grants)):
         return {}
     accident, nearby = _list_deletions(context, draft)
-    own = reader.list_behind_deletions(accident)
+    in_accident = reader.list_behind_deletions(accident)
     others: list[HeldObject] = []
     if may_have_grants:
         first_stop = min(_get_stop_time(step, context.now) for step in starters)
@@ -115,7 +125,7 @@ def _find_dangers(
         others += reader.list_behind_deletions(nearby)
     dangers = {}
     for step in starters:
-        if danger := _judge_step(step, grants[step.place], own, others, unknown_rbac):
+        if danger := _judge_step(step, grants[step.place], in_accident, others, unknown_rbac):
             dangers[step.place] = danger
     return dangers
 
@@ -123,7 +133,7 @@ def _find_dangers(
 def _judge_step(
     step: UndoStep,
     grants: Sequence[Grant],
-    own: Sequence[HeldObject],
+    in_accident: Sequence[HeldObject],
     others: Sequence[HeldObject],
     unknown_rbac: Unreadable | None,
 ) -> _Danger | None:
@@ -134,28 +144,30 @@ def _judge_step(
     2. Some roles or bindings are unknown. After a server's error, every held object is in danger.
        If the user only may not read them, a workload counts as having a wildcard rule.
     """
-    everything = (*own, *others)
+    all_held = (*in_accident, *others)
     # 1.
     reached = []
     if grants:
-        reached = [held for held in everything if _reaches(step, grants, held)]
+        reached = [held for held in all_held if _may_finalize(step, grants, held)]
     if is_custom_resource_group(step.place.group):
-        reached += [held for held in own if not (_is_hidden(held) or _is_silent_group(held))]
-    if seen := [held for held in reached if held.unreadable is None]:
-        return _Danger(seen)
+        reached += [
+            held for held in in_accident if not (_is_denied(held) or _is_aggregated_api(held))
+        ]
+    if certain := [held for held in reached if held.unreadable is None]:
+        return _Danger(certain)
     if reached:
-        return _Danger(reached, min(reached, key=_is_hidden).unreadable)
+        return _Danger(reached, min(reached, key=_is_denied).unreadable)
     # 2.
     if unknown_rbac is None:
         return None
     if not unknown_rbac.is_denied:
-        reached = list(everything)
+        reached = list(all_held)
     elif _is_workload(step):
-        reached = [held for held in everything if not _has_outlasted(step, held)]
+        reached = [held for held in all_held if not _has_outlasted(step, held)]
     return _Danger(reached, unknown_rbac) if reached else None
 
 
-def _reaches(step: UndoStep, grants: Sequence[Grant], held: HeldObject) -> bool:
+def _may_finalize(step: UndoStep, grants: Sequence[Grant], held: HeldObject) -> bool:
     return may_update(grants, held, by_wildcard=not _has_outlasted(step, held))
 
 
@@ -174,7 +186,7 @@ def _get_stop_time(step: UndoStep, default: datetime) -> datetime:
     return min((change.entry.at for change in step.changes), default=default)
 
 
-def _is_silent_group(held: HeldObject) -> bool:
+def _is_aggregated_api(held: HeldObject) -> bool:
     """Whether `held` stands for a whole API group whose kinds could not be discovered.
 
     That is an aggregated API, such as that of metrics: a CRD's group needs no pod to answer.
@@ -182,19 +194,17 @@ def _is_silent_group(held: HeldObject) -> bool:
     return held.place.resource == ANY and held.place.group != ANY
 
 
-def _is_hidden(held: HeldObject) -> bool:
+def _is_denied(held: HeldObject) -> bool:
     return held.unreadable is not None and held.unreadable.is_denied
 
 
-def _list_deletions(
-    context: Context, draft: Draft
-) -> tuple[list[HistoryEntry], list[HistoryEntry]]:
+def _list_deletions(context: Context, draft: Draft) -> _Deletions:
     """Returns the accident's deletions, and the others of the same minutes, in all namespaces."""
     planned = []
     for step in draft.steps:
         planned += [change.entry for change in (*step.changes, *step.deletions)]
     times = sorted(entry.at for entry in planned)
-    users = {entry.username for entry in planned if entry.author}
+    users = {entry.username for entry in planned if not entry.is_by_kubernetes}
     scope = HistoryScope(since=min(times, default=context.now) - LONGEST_PRUNE)
     history = draft.history if draft.history.scope.covers(scope) else context.reader.read(scope)
     cascades = Cascades(history.list_entries(scope))
@@ -206,7 +216,7 @@ def _list_deletions(
     accident = {entry for entry in planned if entry.operation == DELETE}
     accident.update(cascades.expand(entry for entry in nearby if entry.username in users))
     oldest_first = sorted(accident, key=lambda entry: entry.at)
-    return oldest_first, [entry for entry in nearby if entry not in accident]
+    return _Deletions(oldest_first, [entry for entry in nearby if entry not in accident])
 
 
 def _may_start_operator(step: UndoStep) -> bool:

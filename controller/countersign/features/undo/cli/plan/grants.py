@@ -7,7 +7,7 @@ code a pod runs, so `undo` names all pods and workloads that would gain privileg
 
 from collections.abc import Iterator, Sequence
 from contextlib import suppress
-from typing import Final
+from typing import Final, NamedTuple
 
 from countersign.api.names import RBAC
 from countersign.api.types import SubjectKind
@@ -81,15 +81,15 @@ class GrantChecker:
 
         Raises KubectlError.
         """
-        found = {}
+        reasons = {}
         for step in self._steps:
             if step.place.resource not in objects.BINDINGS:
                 continue
             # A malformed binding is forged, so it gets the question anyway (privileges.py).
             with suppress(*MALFORMED_DATA_ERRORS):
                 if subjects := sorted(set(self._list_removed_agents(step))):
-                    found[step.place] = self._explain_removal(sanitize_line(", ".join(subjects)))
-        return found
+                    reasons[step.place] = self._explain_removal(sanitize_line(", ".join(subjects)))
+        return reasons
 
     def _explain_removal(self, subjects: str) -> str:
         if not self._access.is_readable:
@@ -108,14 +108,14 @@ class GrantChecker:
         Such a subject is not registered now, but gets an agent's role, or has entries as an agent.
         """
         binding = objects.parse_binding(step.wanted)
-        held = objects.parse_binding(step.live)
-        if held.role != binding.role:
-            held = Binding(binding.namespace, binding.name, binding.role)
+        live = objects.parse_binding(step.live)
+        if live.role != binding.role:
+            live = Binding(binding.namespace, binding.name, binding.role)
         if binding.role in _AGENT_ROLES:
-            for username in set(binding.users).difference(held.users):
+            for username in set(binding.users).difference(live.users):
                 if not self._is_registered(build_user(username)):
                     yield username
-            for group in set(binding.groups).difference(held.groups):
+            for group in set(binding.groups).difference(live.groups):
                 if not self._is_registered(_build_member(group)):
                     yield f"the group {group}"
         authors = {
@@ -124,7 +124,7 @@ class GrantChecker:
         }
         for username, agents in authors:
             user = build_user(username)
-            if not _applies_to(binding, user) or _applies_to(held, user):
+            if not _applies_to(binding, user) or _applies_to(live, user):
                 continue
             if not (self._is_registered(user) or _matches_by_claims(self._access, agents)):
                 yield username
@@ -201,9 +201,12 @@ class GrantChecker:
         return self._entries_by_namespace[namespace]
 
 
-def _list_workloads(
-    context: Context, namespace: str
-) -> tuple[dict[ObjectLocation, NamespacedName | None], list[str]]:
+class _Workloads(NamedTuple):
+    accounts: dict[ObjectLocation, NamespacedName | None]
+    unreadable_resources: list[str]
+
+
+def _list_workloads(context: Context, namespace: str) -> _Workloads:
     """Returns each workload's ServiceAccount if known, and the resources that cannot be listed."""
     workloads = {}
     unreadable = []
@@ -218,7 +221,7 @@ def _list_workloads(
                     workloads[place] = _get_account(workload)
             except KubectlError:
                 unreadable.append(resource)
-    return workloads, unreadable
+    return _Workloads(workloads, unreadable)
 
 
 def _get_account(workload: JsonObject) -> NamespacedName | None:

@@ -20,7 +20,7 @@ from countersign.features.undo.cli.plan.helm_storage import (
     parse_revision_name,
     unpack_release,
 )
-from countersign.features.undo.cli.plan.notes import StepCause, StepNote
+from countersign.features.undo.cli.plan.notes import NoteReason, StepNote
 from countersign.features.undo.cli.plan.step import UndoAction, UndoStep
 from countersign.features.undo.cli.read.presence import Unreadable
 from countersign.features.undo.history.entry import CREATE, UPDATE, HistoryEntry, ObjectLocation
@@ -99,8 +99,8 @@ def identify_release(step: UndoStep) -> UndoStep:
     release, revision = parse_revision_name(step.place)
     if revision:
         copies = [get_mapping(change.body, "object") for change in step.changes]
-        known = next(filter(None, [step.live, *copies]), None)
-        if known is None or _is_revision(step.place, known, if_too_large=False):
+        stored = next(filter(None, [step.live, *copies]), None)
+        if stored is None or _is_revision(step.place, stored, if_too_large=False):
             return step._replace(release=release, revision=revision)
     for document in (step.live, step.wanted):
         if annotated := get_annotated_release(document):
@@ -154,7 +154,7 @@ def find_helm_upgrades(revision_changes: Sequence[RecordedChange]) -> Iterator[H
     """Yields an upgrade for each creation of a revision other than revision 1."""
     for change in revision_changes:
         entry = change.entry
-        if entry.operation == CREATE and parse_revision_name(entry.place)[1] > 1:
+        if entry.operation == CREATE and parse_revision_name(entry.place).revision > 1:
             yield HelmUpgrade(entry, _find_end_of_upgrade(entry, revision_changes))
 
 
@@ -172,11 +172,11 @@ def _find_end_of_upgrade(
 
     Returns None if the history has none of them.
     """
-    release = parse_revision_name(creation.place)[0]
+    release = parse_revision_name(creation.place).release
     updates: list[datetime] = []
     for change in sorted(revision_changes, key=lambda change: change.entry.at):
         entry = change.entry
-        if entry.at <= creation.at or parse_revision_name(entry.place)[0] != release:
+        if entry.at <= creation.at or parse_revision_name(entry.place).release != release:
             continue
         if entry.operation == CREATE:
             return max(updates, default=entry.at - datetime.resolution)
@@ -209,7 +209,7 @@ def select_reverted_upgrades(steps: Iterable[UndoStep]) -> list[UndoStep]:
         step
         for step in steps
         if step.revision
-        and (step.action is UndoAction.DELETE or StepCause.MAY_OWN_CLAIMS in step.causes)
+        and (step.action is UndoAction.DELETE or NoteReason.MAY_OWN_CLAIMS in step.note_reasons)
     ]
 
 
@@ -234,39 +234,39 @@ def adjust_steps_for_release(
 
     `live_revisions` are the objects with the labels of its revisions.
     """
-    own = [step for step in select_new_revisions(steps) if step.release == release]
-    first = min(step.revision for step in own)
+    created = [step for step in select_new_revisions(steps) if step.release == release]
+    first = min(step.revision for step in created)
     name = release.partition("/")[2]
-    ask_owner = StepCause.LEFT_TO_OWNER.of(str(first))
+    ask_owner = NoteReason.LEFT_TO_OWNER.of(str(first))
     # 1.
     if isinstance(live_revisions, Unreadable):
-        why = StepCause.RELEASE_UNREADABLE.of(live_revisions.error)
+        why = NoteReason.RELEASE_UNREADABLE.of(live_revisions.error)
         if live_revisions.is_denied:
-            why = StepCause.RELEASE_FORBIDDEN.of()
+            why = NoteReason.RELEASE_FORBIDDEN.of()
         return list(steps) if first == 1 else _skip_release(steps, release, why)
-    if first > 1 and any(StepCause.MALFORMED in step.causes for step in own):
-        return _skip_release(steps, release, StepCause.RELEASE_MALFORMED.of(name), ask_owner)
+    if first > 1 and any(NoteReason.MALFORMED in step.note_reasons for step in created):
+        return _skip_release(steps, release, NoteReason.RELEASE_MALFORMED.of(name), ask_owner)
     # 2.
-    if _has_later_revision(own, live_revisions):
-        why = StepCause.LATER_REVISION.of(name)
+    if _has_later_revision(created, live_revisions):
+        why = NoteReason.LATER_REVISION.of(name)
         if first == 1:
             return _skip_writes_to_releases(steps, {release}, why)
         return _skip_release(steps, release, why, ask_owner)
     # 3. and 4.
-    if first == 1 or not any(step.live for step in own):
+    if first == 1 or not any(step.live for step in created):
         return list(steps)
     # 5.
     return [_plan_deletion_if_new(step) if step.release == release else step for step in steps]
 
 
-def _has_later_revision(own: Sequence[UndoStep], live_revisions: Iterable[JsonObject]) -> bool:
+def _has_later_revision(created: Sequence[UndoStep], live_revisions: Iterable[JsonObject]) -> bool:
     """Whether the release has a later live revision that the selected changes did not create."""
-    uids = {step.changes[0].entry.uid for step in own}
-    first = min(step.revision for step in own)
+    uids = {step.changes[0].entry.uid for step in created}
+    first = min(step.revision for step in created)
     for document in live_revisions:
-        place = own[0].place._replace(name=get_name(document))
+        place = created[0].place._replace(name=get_name(document))
         release, revision = parse_revision_name(place)
-        if release != own[0].release or revision <= first or get_uid(document) in uids:
+        if release != created[0].release or revision <= first or get_uid(document) in uids:
             continue
         if _is_revision(place, document, if_too_large=True):
             return True
@@ -287,14 +287,14 @@ def _plan_deletion_if_new(step: UndoStep) -> UndoStep:
     if step.wanted or not step.live or step.action is not UndoAction.STAYS:
         return step
     place = step.place
-    if StepCause.NEW_WITH_DATA in step.causes:
-        return step._replace(notes=[StepCause.NEW_WITH_DATA.of()], obstacles=())
+    if NoteReason.NEW_WITH_DATA in step.note_reasons:
+        return step._replace(notes=[NoteReason.NEW_WITH_DATA.of()], obstacles=())
     if not (step.is_new_and_untouched or step.revision):
         return step
     if is_custom_resource_group(place.group) or place.group.endswith(_STORAGE_GROUPS):
-        return step.take(UndoAction.STAYS, StepCause.NEW_IN_RELEASE_WITH_DATA.of())
+        return step.take(UndoAction.STAYS, NoteReason.NEW_IN_RELEASE_WITH_DATA.of())
     return step._replace(obstacles=()).take(
-        UndoAction.DELETE, StepCause.NEW_IN_RELEASE.of(step.release)
+        UndoAction.DELETE, NoteReason.NEW_IN_RELEASE.of(step.release)
     )
 
 
@@ -304,7 +304,7 @@ def skip_reinstalled_releases(steps: Sequence[UndoStep]) -> list[UndoStep]:
     A new installation counts from revision 1 again. So it shows as a name conflict (`DIFFERS`):
     a deleted revision's name now belongs to a revision with other contents.
     """
-    why = StepCause.REINSTALLED.of()
+    why = NoteReason.REINSTALLED.of()
     steps = list(steps)
     reinstalled = set()
     for index, step in enumerate(steps):
@@ -324,18 +324,18 @@ def skip_with_whole_upgrades(
     So no upgrade is reverted only in part. `why` is the obstacle of an upgrade's other objects.
     """
     reverted = {revision.release for revision in select_reverted_upgrades(steps)}
-    releases = reverted & {each.release for each in steps if each.place in obstacles}
+    releases = reverted & {step.release for step in steps if step.place in obstacles}
     steps = [
         step.skip(obstacles[step.place]) if step.place in obstacles else step for step in steps
     ]
-    return _skip_writes_to_releases(steps, releases, why or StepCause.UPGRADE_SKIPPED.of())
+    return _skip_writes_to_releases(steps, releases, why or NoteReason.UPGRADE_SKIPPED.of())
 
 
-def _skip_release(steps: Sequence[UndoStep], release: str, *reasons: StepNote) -> list[UndoStep]:
-    return [each.skip(*reasons) if each.release == release else each for each in steps]
+def _skip_release(steps: Sequence[UndoStep], release: str, *obstacles: StepNote) -> list[UndoStep]:
+    return [step.skip(*obstacles) if step.release == release else step for step in steps]
 
 
 def _skip_writes_to_releases(
     steps: Sequence[UndoStep], releases: Collection[str], why: StepNote
 ) -> list[UndoStep]:
-    return [each.skip(why) if each.release in releases and each.writes else each for each in steps]
+    return [step.skip(why) if step.release in releases and step.writes else step for step in steps]

@@ -46,15 +46,20 @@ UNPARSED: Final = Reference("", "", "", "")
 """A placeholder for the documents of a manifest that Helm accepts, and PyYAML does not."""
 
 
-def parse_revision_name(place: ObjectLocation) -> tuple[str, int]:
+class RevisionName(NamedTuple):
+    release: str
+    revision: int
+
+
+def parse_revision_name(place: ObjectLocation) -> RevisionName:
     """Returns the release, as NAMESPACE/NAME, and the revision that Helm would store at this place.
 
     It returns ("", 0) if Helm would store nothing there.
     """
-    found = re.fullmatch(_REVISION_NAME, place.name)
-    if not found or place.qualified_resource not in ("secrets", "configmaps"):
-        return "", 0
-    return f"{place.namespace}/{found[1]}", int(found[2])
+    match = re.fullmatch(_REVISION_NAME, place.name)
+    if not match or place.qualified_resource not in ("secrets", "configmaps"):
+        return RevisionName("", 0)
+    return RevisionName(f"{place.namespace}/{match[1]}", int(match[2]))
 
 
 def holds_revision(place: ObjectLocation, document: JsonObject) -> bool:
@@ -93,11 +98,11 @@ def _list_manifest_once(compressed: bytes) -> list[Reference] | None:
     except ReleaseTooLargeError:
         return None
     # Flux may store a release in another namespace than the one that it deploys to.
-    home = get_string(release, "namespace")
+    target_namespace = get_string(release, "namespace")
     return [
         reference
         if reference.namespace or reference == UNPARSED
-        else reference._replace(namespace=home)
+        else reference._replace(namespace=target_namespace)
         for reference in references
     ]
 

@@ -33,22 +33,24 @@ def add_rest_of_upgrades(context: Context, draft: Draft) -> Draft:
         return draft
     selected = list(chain.from_iterable(by_release.values()))
     since = min(entry.at for entry in selected) - _LONGEST_UPGRADE
-    homes = build_scope(release.partition("/")[0] for release in by_release)
-    history = context.reader.widen(draft.history, homes)
-    upgrades = _find_selected_upgrades(context, history, homes._replace(since=since), by_release)
-    rest = set(_list_changes_during(context, history, upgrades)).difference(selected)
-    if not rest:
+    release_scope = build_scope(release.partition("/")[0] for release in by_release)
+    history = context.reader.widen(draft.history, release_scope)
+    upgrades = _find_selected_upgrades(
+        context, history, release_scope._replace(since=since), by_release
+    )
+    unselected = set(_list_changes_during(context, history, upgrades)).difference(selected)
+    if not unselected:
         return draft._replace(history=history)
-    entries = [*selected, *rest]
+    entries = [*selected, *unselected]
     scope = build_scope(entry.place.effective_namespace for entry in entries)
     history = context.reader.widen(history, scope)
     evidence = history.list_ordinary_entries(scope._replace(since=since))
-    wider = plan_steps(context, context.reader.load_changes(history, entries, evidence))
-    return draft._replace(history=history, steps=_merge_steps(draft.steps, wider, upgrades))
+    replanned = plan_steps(context, context.reader.load_changes(history, entries, evidence))
+    return draft._replace(history=history, steps=_merge_steps(draft.steps, replanned, upgrades))
 
 
 def _merge_steps(
-    steps: Sequence[UndoStep], wider: Sequence[UndoStep], upgrades: Sequence[HelmUpgrade]
+    steps: Sequence[UndoStep], replanned: Sequence[UndoStep], upgrades: Sequence[HelmUpgrade]
 ) -> list[UndoStep]:
     """Returns `steps`, with the newly planned steps for the objects of the upgraded releases.
 
@@ -56,8 +58,8 @@ def _merge_steps(
     may belong to such a release, so its new step is taken too.
     """
     revisions = {upgrade.creation.place for upgrade in upgrades}
-    releases = {step.release for step in wider if step.revision and step.place in revisions}
-    of_releases = [step for step in wider if step.release in releases or step.has_read_failed]
+    releases = {step.release for step in replanned if step.revision and step.place in revisions}
+    of_releases = [step for step in replanned if step.release in releases or step.has_read_failed]
     places = {step.place for step in of_releases}
     return [*of_releases, *(step for step in steps if step.place not in places)]
 
@@ -72,7 +74,7 @@ def _find_selected_upgrades(
     revisions = [
         entry
         for entry in history.list_ordinary_entries(scope)
-        if parse_revision_name(entry.place)[0] in selected and not entry.undo_run
+        if parse_revision_name(entry.place).release in selected and not entry.undo_run
     ]
     upgrades = []
     for upgrade in find_helm_upgrades(context.reader.load_bodies(history, revisions)):
