@@ -142,15 +142,13 @@ def _excuse_dropped_objects(
     for release, (place, document) in latest.items():
         if _get_status(document) == "failed":
             with suppress(ReleaseTooLargeError):
-                still_listed[release] = {
-                    item for item, _ in locate_manifest(place, document, kinds)
-                }
-    return [
-        need._replace(is_required=False)
-        if need.release in still_listed and need.place not in still_listed[need.release]
-        else need
-        for need in needs
-    ]
+                manifest = locate_manifest(place, document, kinds)
+                still_listed[release] = {listed for listed, _ in manifest}
+    checked = []
+    for need in needs:
+        is_dropped = need.release in still_listed and need.place not in still_listed[need.release]
+        checked.append(need._replace(is_required=False) if is_dropped else need)
+    return checked
 
 
 def read_latest_revisions(cluster: KubectlClient, release: str) -> list[_Revision]:
@@ -170,11 +168,9 @@ def read_latest_revisions(cluster: KubectlClient, release: str) -> list[_Revisio
             if parse_revision_name(place).release == release:
                 revisions.append(_Revision(place, revision))
         revisions.sort(key=lambda revision: parse_revision_name(revision.place))
-        current = [
-            index for index, pair in enumerate(revisions) if _get_status(pair[1]) != "failed"
-        ]
-        if current:
-            return revisions[current[-1] :]
+        for index in reversed(range(len(revisions))):
+            if _get_status(revisions[index].document) != "failed":
+                return revisions[index:]
     return []
 
 
@@ -226,10 +222,9 @@ def _accept_endpoint_slices(
             services_with_slices.add((step.place.namespace, get_sliced_service(step.wanted)))
     failed_lists = {}
     for namespace in {need.place.namespace for need in endpoint_needs}:
+        path = SLICES._replace(namespace=namespace).collection_path
         try:
-            for endpoint_slice in list_all_pages(
-                cluster, SLICES._replace(namespace=namespace).collection_path
-            ):
+            for endpoint_slice in list_all_pages(cluster, path):
                 services_with_slices.add((namespace, get_sliced_service(endpoint_slice)))
         except KubectlError as error:
             failed_lists[namespace] = Unreadable(error)

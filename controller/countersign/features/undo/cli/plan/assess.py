@@ -115,6 +115,7 @@ def _assess_update(step: UndoStep, change: RecordedChange, reverted_fields: int)
 
 def _find_state(step: UndoStep, otherwise: UndoState) -> UndoState:
     """Returns the first of `_STATES` that the step's notes or obstacles imply, or `otherwise`."""
-    return next(
-        (state for reason, state in _STATES.items() if reason in step.note_reasons), otherwise
-    )
+    for reason, state in _STATES.items():
+        if reason in step.note_reasons:
+            return state
+    return otherwise

@@ -49,22 +49,21 @@ def is_autoscaled(
         for live in list_all_pages(cluster, kind.collection_path):
             autoscalers[get_string(live, "metadata", "name")] = live
     for step in plan:
-        is_beside = step.place.namespace == kind.namespace
-        if is_beside and step.writes and step.place.qualified_resource == kind.qualified_resource:
+        is_autoscaler = step.place.qualified_resource == kind.qualified_resource
+        if is_autoscaler and step.writes and step.place.namespace == kind.namespace:
             autoscalers[step.place.name] = step.wanted
-    target = (get_string(workload.live, "kind").lower(), workload.place.name)
-    return any(_get_target(autoscaler) == target for autoscaler in autoscalers.values())
+    return any(_targets(autoscaler, workload) for autoscaler in autoscalers.values())
 
 
-def _get_target(autoscaler: JsonObject) -> tuple[str, str]:
-    reference = get_mapping(autoscaler, "spec", "scaleTargetRef")
-    return get_string(reference, "kind").lower(), get_string(reference, "name")
+def _targets(autoscaler: JsonObject, workload: UndoStep) -> bool:
+    target = get_mapping(autoscaler, "spec", "scaleTargetRef")
+    is_same_kind = get_string(target, "kind").lower() == get_string(workload.live, "kind").lower()
+    return is_same_kind and get_string(target, "name") == workload.place.name
 
 
 def _has_conflict_in_replicas(step: UndoStep) -> bool:
-    return any(
-        note.reason in _CONFLICTS and _REPLICAS in note.details[0] for note in step.obstacles
-    )
+    conflicts = [note for note in step.obstacles if note.reason in _CONFLICTS]
+    return any(_REPLICAS in note.details[0] for note in conflicts)
 
 
 def _drop_conflict(step: UndoStep) -> UndoStep:

@@ -183,12 +183,12 @@ def select_deletions_by_others(
 
     These may have been on purpose, as when a security engineer revokes a binding in an incident.
     """
-    selected = [
-        change.entry for change in changes if change.selected and not change.entry.is_by_kubernetes
-    ]
-    if not selected:  # Kubernetes made them all, for somebody unknown.
+    requesters: set[str] = set()
+    for change in changes:
+        if change.selected and not change.entry.is_by_kubernetes:
+            requesters.update((change.entry.username, change.entry.author))
+    if not requesters:  # Kubernetes made them all, for somebody unknown.
         return {}
-    requesters = {entry.username for entry in selected} | {entry.author for entry in selected}
     return {
         place: cause
         for place, cause in deletions.items()

@@ -27,7 +27,7 @@ _ASSIGNED_SERVICE_FIELDS: Final = ("clusterIP", "clusterIPs", "nodePort", "healt
 def name_fields(fields: Iterable[JsonObject]) -> list[str]:
     """Returns the fields' paths as text, except that of kubectl's last-applied annotation."""
     shown = (field for field in fields if field["path"][-1] != LAST_APPLIED_ANNOTATION)
-    return list(map(format_field_path, shown))
+    return [format_field_path(field) for field in shown]
 
 
 def compare_with_recreated(

@@ -48,12 +48,12 @@ def confirm_plan(context: Context, selection: Selection, plan: Plan) -> Plan:
     """Returns the plan with declined steps skipped. Raises CountersignError if undo must stop."""
     privileged = _show_privileged_steps(context, plan)
     if not (context.options.yes or context.options.dry_run):
-        question = (
-            "Undo these changes?" if selection.kind is SelectionKind.CHANGES else "Restore it?"
-        )
+        is_for_changes = selection.kind is SelectionKind.CHANGES
+        question = "Undo these changes?" if is_for_changes else "Restore it?"
         require_confirmation(context.terminal, question, "--yes")
     plan = _confirm_privileged_steps(context, plan, privileged)
-    plan = _confirm_namespaces(context, _confirm_possible_operators(context, plan))
+    plan = _confirm_possible_operators(context, plan)
+    plan = _confirm_namespaces(context, plan)
     return _confirm_single_objects(context, plan)
 
 
@@ -66,7 +66,7 @@ def _confirm_single_objects(context: Context, plan: Plan) -> Plan:
         name = plan.names.describe(step.place)
         if not _ask_about_object(context, step, name, step.question.describe(plan.names)):
             declined[step.place] = step.question
-    why = NoteReason.UPGRADE_DECLINED.of(list(map(plan.names.describe, declined)))
+    why = NoteReason.UPGRADE_DECLINED.of([plan.names.describe(place) for place in declined])
     return plan._replace(steps=skip_with_whole_upgrades(plan.steps, declined, why))
 
 
@@ -131,11 +131,10 @@ def _confirm_privileged_steps(
     """
     if context.options.privileged or not privileged:
         return plan
-    steps = skip_with_whole_upgrades(
-        plan.steps, dict.fromkeys(privileged, NoteReason.PRIVILEGED.of())
-    )
+    obstacles = dict.fromkeys(privileged, NoteReason.PRIVILEGED.of())
+    steps = skip_with_whole_upgrades(plan.steps, obstacles)
     if any(step.is_from_outside and step.place in privileged for step in steps):
-        steps = list(map(_skip_if_from_outside, steps))
+        steps = [_skip_if_from_outside(step) for step in steps]
     if context.options.dry_run:
         return plan._replace(steps=steps)
     review = format_command("changes", plan.names.describe(next(iter(privileged))))
@@ -231,10 +230,9 @@ def _confirm_recreated_namespace(
         return []
     context.terminal.print_line(style_yellow(_describe_new_namespace(namespace, context.now)))
     # The Namespace's own step is skipped too, or it would be recorded as created by `undo`.
-    finishing = [
-        step for step in steps if not step.place.namespace and step.action is UndoAction.FINISH
-    ]
-    skipped = [step.skip(NoteReason.NAMESPACE_RECREATED.of()) for step in (*older, *finishing)]
+    namespace_steps = [step for step in steps if not step.place.namespace]
+    finishing = [step for step in namespace_steps if step.action is UndoAction.FINISH]
+    skipped = [step.skip(NoteReason.NAMESPACE_RECREATED.of()) for step in older + finishing]
     question = (
         "Everyone with access to the new namespace will be able to read the restored data. "
         "Restore into it?"
@@ -271,7 +269,9 @@ def _confirm_mixed_namespaces(
         "Restore them into it?"
     )
     entries = [step.changes[-1].entry for step in others]
-    stops = any(any(map(record.includes, entries)) for record in plan.records)
+    stops = False
+    for record in plan.records:
+        stops = stops or any(record.includes(entry) for entry in entries)
     return _ask_about_namespace(context, plan, question, skipped, stops=stops)
 
 
@@ -286,7 +286,7 @@ def _ask_about_namespace(
         if not stops:
             return skipped
         why = NoteReason.WITH_NAMESPACE.of(skipped[0].place.namespace)
-        return [*(step.skip(why) for step in plan.steps if step.writes), *skipped]
+        return [step.skip(why) for step in plan.steps if step.writes] + skipped
     try:
         require_confirmation(context.terminal, question, "--into-existing")
     except CountersignError:
@@ -330,7 +330,9 @@ def _identify_restored_namespace(steps: Sequence[UndoStep]) -> JsonObject:
             deleted = get_mapping(step.deletions[-1].body, "object")
             if get_uid(deleted):
                 return deleted
-    entries = [change.entry for step in steps for change in (*step.deletions, *step.changes)]
+    entries = []
+    for step in steps:
+        entries += [change.entry for change in (*step.deletions, *step.changes)]
     with_uid = [entry for entry in entries if entry.namespace_uid]
     if not with_uid:
         return {}
@@ -344,12 +346,9 @@ def _is_from_other_namespace(step: UndoStep, namespace: JsonObject) -> bool:
     A PVC counts even if its step does not write, since the operator frees its volume for any PVC
     with its name.
     """
-    is_coming = (
-        step.writes
-        or step.action is UndoAction.DIFFERS
-        or NoteReason.CLAIM_TAKEN in step.note_reasons
-    )
-    if not (is_coming and step.changes and step.place.namespace == get_name(namespace)):
+    is_name_taken = step.action is UndoAction.DIFFERS or NoteReason.CLAIM_TAKEN in step.note_reasons
+    may_return = step.writes or is_name_taken
+    if not (may_return and step.changes and step.place.namespace == get_name(namespace)):
         return False
     entry = step.changes[-1].entry
     if entry.namespace_uid:

@@ -77,7 +77,7 @@ def _describe_grant(step: UndoStep) -> str:
     """Returns what a role or binding gives, as a phrase such as "grants admin to alice"."""
     if step.place.resource in objects.BINDINGS:
         binding = objects.parse_binding(step.wanted)
-        subjects = [*binding.users, *(f"the group {group}" for group in binding.groups)]
+        subjects = list(binding.users) + [f"the group {group}" for group in binding.groups]
         return f"grants {binding.role.name} to {', '.join(subjects) or 'nobody'}"
     if step.wanted.get("aggregationRule"):
         return "allows what the roles that it aggregates allow"

@@ -57,7 +57,8 @@ def add_contents_of_records(context: Context, draft: Draft) -> Draft:
         changes += _drop_surviving_claims(context, record, contents)
     # A change that is loaded twice counts once, as selected if either copy is.
     changes.sort(key=lambda change: change.selected)
-    changes = list({(change.entry.name, change.entry.place): change for change in changes}.values())
+    unique = {(change.entry.name, change.entry.place): change for change in changes}
+    changes = list(unique.values())
     if not context.options.created:
         changes = _keep_created_objects(changes, selection.records)
     return draft._replace(changes=changes)
@@ -74,11 +75,10 @@ def _drop_surviving_claims(
         return list(changes)
     uids = {volume.uid for volume in record.volumes}
     saved = [change.entry.place for change in changes if change.is_from_operator]
-    surviving = {
-        place
-        for place, live in try_reading_live_objects(context.cluster, saved).items()
-        if is_alive(live) and get_uid(live.document) in uids
-    }
+    surviving = set()
+    for place, live in try_reading_live_objects(context.cluster, saved).items():
+        if is_alive(live) and get_uid(live.document) in uids:
+            surviving.add(place)
     return [
         change
         for change in changes
@@ -127,9 +127,8 @@ def add_cascades(context: Context, draft: Draft) -> Draft:
     """Adds the selection's causes and their effects, unless the draft has them already."""
     selection = draft.selection
     changes = {(change.entry.name, change.entry.place): change for change in draft.changes}
-    for change in load_cascades(
-        context.reader, draft.history, selection.cascades, selection.causes
-    ):
+    deletions = load_cascades(context.reader, draft.history, selection.cascades, selection.causes)
+    for change in deletions:
         key = (change.entry.name, change.entry.place)
         if not (key in changes and changes[key].selected):
             changes[key] = change._replace(undone=change.undone and not selection.is_gone_again)
@@ -167,10 +166,8 @@ def find_claims_without_entries(
     for record in records:
         if record.kind is not RecordKind.RELEASED or record.is_discarded:
             continue
-        if (
-            record.target_uid in cascades.deletions
-            or record.approved < namespace.at - LONGEST_PRUNE
-        ):
+        has_entry = record.target_uid in cascades.deletions
+        if has_entry or record.approved < namespace.at - LONGEST_PRUNE:
             continue
         saved = record.unpack_claims()
         claims += [claim for claim in saved if claim.entry.namespace_uid == namespace.uid]
@@ -182,12 +179,12 @@ def add_objects_without_copies(context: Context, draft: Draft) -> Draft:
     missing = list_objects_without_copies(draft.selection.records, draft.changes)
     planned = {change.entry.place for change in draft.changes if change.selected}
     live = try_reading_live_objects(context.cluster, {item.place for item in missing} - planned)
-    lost = [
-        UndoStep(UndoAction.CANNOT, place, (), {}, {}, obstacles=[NoteReason.NO_COPY.of()])
-        for place, presence in live.items()
-        if not isinstance(presence, Present)
-    ]
-    return draft._replace(steps=[*draft.steps, *lost])
+    steps = list(draft.steps)
+    for place, presence in live.items():
+        if not isinstance(presence, Present):
+            step = UndoStep(action=UndoAction.CANNOT, place=place, changes=(), wanted={}, live={})
+            steps.append(step._replace(obstacles=[NoteReason.NO_COPY.of()]))
+    return draft._replace(steps=steps)
 
 
 def list_objects_without_copies(

@@ -37,7 +37,7 @@ def mark_parts(steps: Sequence[UndoStep]) -> list[UndoStep]:
             return step
         return step._replace(part_of=frozenset(trace_owners([step.deleted_copy], copies)))
 
-    return list(map(mark, steps))
+    return [mark(step) for step in steps]
 
 
 def check_add_ons(cluster: KubectlClient, steps: Sequence[UndoStep]) -> list[UndoStep]:

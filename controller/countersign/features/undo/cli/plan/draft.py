@@ -56,11 +56,12 @@ def plan_steps(context: Context, changes: Sequence[RecordedChange]) -> list[Undo
     steps = plan_undo(
         changes, live, created=options.created, replace=options.replace, exempt=exempt
     )
-    steps = list(map(identify_release, steps))
+    steps = [identify_release(step) for step in steps]
     new_revisions = {step.release: step for step in select_new_revisions(steps)}
     for release, revision in new_revisions.items():
         steps = adjust_steps_for_release(steps, release, _list_revisions(cluster, revision))
-    return spare_owners_of_data(LiveOwnership(cluster), skip_reinstalled_releases(steps), exempt)
+    steps = skip_reinstalled_releases(steps)
+    return spare_owners_of_data(LiveOwnership(cluster), steps, exempt)
 
 
 def plan_if_missing(context: Context, changes: Sequence[RecordedChange]) -> list[UndoStep]:

@@ -94,9 +94,8 @@ def hold_back_operators(context: Context, draft: Draft, steps: Sequence[UndoStep
             doubts[place] = NoteReason.MAY_FINISH_DELETION.of(names, "you lack the permission")
         else:
             obstacles[place] = NoteReason.MAY_FINISH_DELETION.of(names, danger.unreadable.error)
-    return CheckedSteps(
-        skip_with_whole_upgrades(checked, obstacles), Blockers(list(blocking), doubts)
-    )
+    checked = skip_with_whole_upgrades(checked, obstacles)
+    return CheckedSteps(checked, Blockers(list(blocking), doubts))
 
 
 def _find_dangers(
@@ -106,14 +105,15 @@ def _find_dangers(
 
     RBAC is read first, since that shows most plans to be harmless, and CRDs are large.
     """
-    starters = list(filter(_may_start_operator, steps))
+    starters = [step for step in steps if _may_start_operator(step)]
     if context.options.finish_deletions or not starters:
         return {}
     operators = Operators(context.cluster, {step.place: step.wanted for step in starters})
     unknown_rbac = _find_failed_source_of_grants(steps) or operators.unreadable
     grants = {step.place: _list_grants(operators, step) for step in starters}
     may_have_grants = unknown_rbac or any(grants.values())
-    if not (may_have_grants or any(is_custom_resource_group(place.group) for place in grants)):
+    writes_custom_resource = any(is_custom_resource_group(place.group) for place in grants)
+    if not (may_have_grants or writes_custom_resource):
         return {}
     accident, nearby = _list_deletions(context, draft)
     in_accident = reader.list_behind_deletions(accident)
@@ -156,7 +156,8 @@ def _judge_step(
     if certain := [held for held in reached if held.unreadable is None]:
         return _Danger(certain)
     if reached:
-        return _Danger(reached, min(reached, key=_is_denied).unreadable)
+        server_errors_first = sorted(reached, key=_is_denied)
+        return _Danger(reached, server_errors_first[0].unreadable)
     # 2.
     if unknown_rbac is None:
         return None

@@ -10,7 +10,7 @@ from contextlib import suppress
 from typing import Final, NamedTuple
 
 from countersign.api.names import RBAC
-from countersign.api.types import SubjectKind
+from countersign.api.types import Subject, SubjectKind
 from countersign.cli.cluster.kubectl import KubectlError
 from countersign.cli.registering.agent_setup import AGENT_ROLE
 from countersign.decision.identify import (
@@ -62,18 +62,15 @@ class GrantChecker:
         self._context = context
         self._history = history
         self._access = access
-        self._steps = [
-            step
-            for step in steps
-            if step.place.group == RBAC and step.place.resource in objects.COLLECTIONS
-            if step.action is not UndoAction.DELETE
-        ]
-        self._restored_accounts = {
-            (step.place.namespace, step.place.name)
-            for step in steps
-            if step.place.qualified_resource == "serviceaccounts"
-            if step.action is UndoAction.RESTORE
-        }
+        self._rbac_steps: list[UndoStep] = []
+        self._restored_accounts: set[NamespacedName] = set()
+        for step in steps:
+            place = step.place
+            is_rbac = place.group == RBAC and place.resource in objects.COLLECTIONS
+            if is_rbac and step.action is not UndoAction.DELETE:
+                self._rbac_steps.append(step)
+            if place.qualified_resource == "serviceaccounts" and step.action is UndoAction.RESTORE:
+                self._restored_accounts.add((place.namespace, place.name))
         self._entries_by_namespace: dict[str, list[HistoryEntry]] = {}
 
     def find_bindings_of_removed_agents(self) -> dict[ObjectLocation, str]:
@@ -82,7 +79,7 @@ class GrantChecker:
         Raises KubectlError.
         """
         reasons = {}
-        for step in self._steps:
+        for step in self._rbac_steps:
             if step.place.resource not in objects.BINDINGS:
                 continue
             # A malformed binding is forged, so it gets the question anyway (privileges.py).
@@ -118,10 +115,8 @@ class GrantChecker:
             for group in set(binding.groups).difference(live.groups):
                 if not self._is_registered(_build_member(group)):
                     yield f"the group {group}"
-        authors = {
-            (entry.username, entry.agents)
-            for entry in self._list_entries_by_agents(step.place.namespace)
-        }
+        entries = self._list_entries_by_agents(step.place.namespace)
+        authors = {(entry.username, entry.agents) for entry in entries}
         for username, agents in authors:
             user = build_user(username)
             if not _applies_to(binding, user) or _applies_to(live, user):
@@ -139,7 +134,7 @@ class GrantChecker:
 
         No step depends on the answer, so a failed read yields a warning.
         """
-        if not (self._steps or self._restored_accounts):
+        if not (self._rbac_steps or self._restored_accounts):
             return
         try:
             if self._access.is_readable:
@@ -150,8 +145,8 @@ class GrantChecker:
             yield f"{_CANNOT_TELL}: {error}"
 
     def _describe_gains(self) -> Iterator[str]:
-        """Yields a heading, a line for each workload that gains privileges, and any warnings."""
-        writes = {step.place: step.wanted for step in self._steps}
+        """Finds the ServiceAccounts that would gain privileges, and describes their workloads."""
+        writes = {step.place: step.wanted for step in self._rbac_steps}
         try:
             after = self._access.find_privileged_accounts_after(writes)
             accounts = self._access.find_accounts_with_new_rules(writes, after)
@@ -163,6 +158,12 @@ class GrantChecker:
         accounts |= {
             account for account in self._restored_accounts if after.is_privileged(*account)
         }
+        yield from self._describe_workloads(accounts, after)
+
+    def _describe_workloads(
+        self, accounts: set[NamespacedName], after: PrivilegedAccounts
+    ) -> Iterator[str]:
+        """Yields lines for the workloads of the accounts that are privileged `after` the undo."""
         gaining = PrivilegedAccounts(accounts=frozenset(accounts))
         namespaces = {namespace for namespace, _ in accounts}
         if ANY in namespaces:
@@ -255,8 +256,10 @@ def _matches_by_claims(access: LiveAccess, agents: Sequence[str]) -> bool:
     """Whether one of the agents is registered by groups or `extra`, which entries do not store."""
     if not access.is_readable:
         return False
-    identities = filter(None, map(access.snapshot.identities.get, agents))
-    subjects = [subject for identity in identities for subject in identity.subjects]
+    subjects: list[Subject] = []
+    for agent in agents:
+        if identity := access.snapshot.identities.get(agent):
+            subjects += identity.subjects
     return any(
         subject.kind is SubjectKind.GROUP or subject.groups or subject.extra for subject in subjects
     )

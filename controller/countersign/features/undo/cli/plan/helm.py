@@ -99,8 +99,8 @@ def identify_release(step: UndoStep) -> UndoStep:
     release, revision = parse_revision_name(step.place)
     if revision:
         copies = [get_mapping(change.body, "object") for change in step.changes]
-        stored = next(filter(None, [step.live, *copies]), None)
-        if stored is None or _is_revision(step.place, stored, if_too_large=False):
+        documents = [document for document in (step.live, *copies) if document]
+        if not documents or _is_revision(step.place, documents[0], if_too_large=False):
             return step._replace(release=release, revision=revision)
     for document in (step.live, step.wanted):
         if annotated := get_annotated_release(document):
@@ -293,9 +293,8 @@ def _plan_deletion_if_new(step: UndoStep) -> UndoStep:
         return step
     if is_custom_resource_group(place.group) or place.group.endswith(_STORAGE_GROUPS):
         return step.take(UndoAction.STAYS, NoteReason.NEW_IN_RELEASE_WITH_DATA.of())
-    return step._replace(obstacles=()).take(
-        UndoAction.DELETE, NoteReason.NEW_IN_RELEASE.of(step.release)
-    )
+    step = step._replace(obstacles=())
+    return step.take(UndoAction.DELETE, NoteReason.NEW_IN_RELEASE.of(step.release))
 
 
 def skip_reinstalled_releases(steps: Sequence[UndoStep]) -> list[UndoStep]:

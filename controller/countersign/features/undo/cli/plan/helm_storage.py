@@ -99,12 +99,10 @@ def _list_manifest_once(compressed: bytes) -> list[Reference] | None:
         return None
     # Flux may store a release in another namespace than the one that it deploys to.
     target_namespace = get_string(release, "namespace")
-    return [
-        reference
-        if reference.namespace or reference == UNPARSED
-        else reference._replace(namespace=target_namespace)
-        for reference in references
-    ]
+    for index, reference in enumerate(references):
+        if not reference.namespace and reference != UNPARSED:
+            references[index] = reference._replace(namespace=target_namespace)
+    return references
 
 
 def _decode(place: ObjectLocation, document: JsonObject) -> bytes:

@@ -8,7 +8,6 @@ The functions raise CountersignError.
 from collections import defaultdict
 from collections.abc import Mapping, Sequence
 from datetime import timedelta
-from itertools import chain
 from typing import Final
 
 from countersign.features.undo.cli.context import Context
@@ -31,13 +30,14 @@ def add_rest_of_upgrades(context: Context, draft: Draft) -> Draft:
             by_release[step.release] += [change.entry for change in step.changes]
     if draft.selection.kind is not SelectionKind.CHANGES or not by_release:
         return draft
-    selected = list(chain.from_iterable(by_release.values()))
+    selected = []
+    for entries in by_release.values():
+        selected += entries
     since = min(entry.at for entry in selected) - _LONGEST_UPGRADE
     release_scope = build_scope(release.partition("/")[0] for release in by_release)
     history = context.reader.widen(draft.history, release_scope)
-    upgrades = _find_selected_upgrades(
-        context, history, release_scope._replace(since=since), by_release
-    )
+    recent_scope = release_scope._replace(since=since)
+    upgrades = _find_selected_upgrades(context, history, recent_scope, by_release)
     unselected = set(_list_changes_during(context, history, upgrades)).difference(selected)
     if not unselected:
         return draft._replace(history=history)
@@ -61,7 +61,7 @@ def _merge_steps(
     releases = {step.release for step in replanned if step.revision and step.place in revisions}
     of_releases = [step for step in replanned if step.release in releases or step.has_read_failed]
     places = {step.place for step in of_releases}
-    return [*of_releases, *(step for step in steps if step.place not in places)]
+    return of_releases + [step for step in steps if step.place not in places]
 
 
 def _find_selected_upgrades(

@@ -69,6 +69,10 @@ def join_objects(
             draft = draft._replace(steps=steps)
         while timing is _Timing.REPEATED and draft.checked < len(draft.steps):
             draft = _apply_joins(context, draft, joins, reasons)
+    return _set_join_reasons(draft, reasons)
+
+
+def _set_join_reasons(draft: Draft, reasons: dict[str, JoinReason]) -> Draft:
     # `reasons` is in the order of joining. So these joined before the first cluster-scoped object
     # of the application did (`UndoStep.is_from_outside`).
     inside = set(takewhile(lambda name: reasons[name] is not JoinReason.IN_APPLICATION, reasons))
