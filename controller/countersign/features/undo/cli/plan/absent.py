@@ -77,6 +77,7 @@ def find_unmet_needs(kinds: ServedKinds, steps: Sequence[UndoStep], start: int =
     ]
     unreadable = {}
     unstored = []
+    # If the plan has no revision of a release, the live one says what its objects need.
     for release, members in _group_members(steps, start).items():
         try:
             latest = read_latest_revisions(cluster, release)

@@ -56,6 +56,7 @@ needs.py omits these, since an object works without them, or names one that neve
 _READING_VERBS: Final = ("get", "list", "watch")
 _CLUSTER_ROLES: Final = f"clusterroles.{RBAC}"
 _AGGREGATES: Final = "aggregates"
+"""The key that links every deleted ClusterRole with every restored aggregated one."""
 
 
 class Link(NamedTuple):

@@ -40,6 +40,7 @@ def compare_with_recreated(
             _adopt_value(expected, live, add_on.tolerated)
     fields = diff_fields(expected, _normalize(place, live), omit_new_values=True)
     fields = [field for field in fields if field["path"][-1] != RESTARTED_AT]
+    # A field without "old" exists only in the live object.
     return [field for field in fields if "old" in field or field["path"][0] != "metadata"]
 
 

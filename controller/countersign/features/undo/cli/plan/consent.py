@@ -95,7 +95,7 @@ def _ask_about_object(context: Context, step: UndoStep, name: str, harm: str) ->
 
 
 def _confirm_possible_operators(context: Context, plan: Plan) -> Plan:
-    """Asks about steps that may finish a deletion, if the user may not check (finalizers.py)."""
+    """Asks about steps that may finish a deletion, if RBAC prevented the check (finalizers.py)."""
     writes = {step.place for step in plan.steps if step.writes}
     doubts = {place: note for place, note in plan.blockers.doubts.items() if place in writes}
     if not doubts:
@@ -103,7 +103,7 @@ def _confirm_possible_operators(context: Context, plan: Plan) -> Plan:
     declined = plan._replace(steps=skip_with_whole_upgrades(plan.steps, doubts))
     if context.options.dry_run:
         return declined
-    deleted: set[str] = set()
+    deleted: set[str] = set()  # An obstacle's first detail names the objects that may be waiting.
     for obstacle in doubts.values():
         deleted.update(obstacle.details[0])
     objects = format_truncated_list(sorted(deleted), _MAX_LISTED)

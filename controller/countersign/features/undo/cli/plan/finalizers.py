@@ -117,6 +117,7 @@ def _find_dangers(
         return {}
     accident, nearby = _list_deletions(context, draft)
     in_accident = reader.list_behind_deletions(accident)
+    # Held objects outside the accident matter only to a step that may have grants.
     others: list[HeldObject] = []
     if may_have_grants:
         first_stop = min(_get_stop_time(step, context.now) for step in starters)

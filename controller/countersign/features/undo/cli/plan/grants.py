@@ -106,7 +106,7 @@ class GrantChecker:
         """
         binding = objects.parse_binding(step.wanted)
         live = objects.parse_binding(step.live)
-        if live.role != binding.role:
+        if live.role != binding.role:  # Then no subject has this role through the binding yet.
             live = Binding(binding.namespace, binding.name, binding.role)
         if binding.role in _AGENT_ROLES:
             for username in set(binding.users).difference(live.users):

@@ -222,7 +222,7 @@ def adjust_steps_for_release(
     The first case that applies decides:
 
     1. They upgraded it, and its revisions cannot be read, so there may be a later one. All steps
-       of the release are skipped.
+       of the release are skipped. The same happens if one of their revisions is malformed.
     2. It has a later revision that they did not create, and that an undo would contradict. After
        an installation, the steps that write are skipped. After an upgrade, all steps are.
     3. They installed it. The steps stay as they are, so only `--created` deletes its objects.

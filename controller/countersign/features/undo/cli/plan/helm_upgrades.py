@@ -20,6 +20,7 @@ from countersign.features.undo.cli.select.selection import SelectionKind
 from countersign.features.undo.history.entry import HistoryEntry
 
 _LONGEST_UPGRADE: Final = timedelta(days=1)
+"""How long before the first selected change the start of an upgrade is looked for."""
 
 
 def add_rest_of_upgrades(context: Context, draft: Draft) -> Draft:
@@ -33,6 +34,7 @@ def add_rest_of_upgrades(context: Context, draft: Draft) -> Draft:
     selected = []
     for entries in by_release.values():
         selected += entries
+    # An upgrade begins with its revision, which may be older than the selected changes.
     since = min(entry.at for entry in selected) - _LONGEST_UPGRADE
     release_scope = build_scope(release.partition("/")[0] for release in by_release)
     history = context.reader.widen(draft.history, release_scope)
@@ -41,6 +43,7 @@ def add_rest_of_upgrades(context: Context, draft: Draft) -> Draft:
     unselected = set(_list_changes_during(context, history, upgrades)).difference(selected)
     if not unselected:
         return draft._replace(history=history)
+    # Objects that already have a step are planned again, since they may have more changes.
     entries = [*selected, *unselected]
     scope = build_scope(entry.place.effective_namespace for entry in entries)
     history = context.reader.widen(history, scope)
