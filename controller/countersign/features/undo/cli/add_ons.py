@@ -1,5 +1,6 @@
-"""What `undo` must know about single add-ons, because no general rule can tell.
+"""Lists the add-ons, such as cert-manager or Strimzi, whose objects `undo` must treat specially.
 
+For example, a restored ExternalSecret may overwrite a password, which no general rule could know.
 To support another add-on, add a row to `_ADD_ONS`, and a section to docs/reference/add-ons.md.
 """
 
@@ -14,7 +15,7 @@ from countersign.features.undo.history.entry import ObjectLocation
 from countersign.kube.document import JsonObject, get_list, get_mapping, get_string
 
 FindObject = Callable[[ObjectLocation], JsonObject | None]
-"""Returns the object that exists or returns: None if there is none, and {} if it is unreadable."""
+"""Returns an object as it will be after the undo: None if it is absent, and {} if unreadable."""
 
 # People write "never" as zero, or as a long time, such as 8760h.
 _NEVER: Final = timedelta(hours=1000)
@@ -24,6 +25,8 @@ _SECONDS_BY_UNIT: Final = {"h": 3600, "m": 60, "s": 1}
 
 
 class AddOn(NamedTuple):
+    """One special rule for an add-on's objects. `reason` and `source` only document the rule."""
+
     kind: str
     """A qualified resource, or a whole API group."""
     reason: str
@@ -31,26 +34,27 @@ class AddOn(NamedTuple):
     owner: str = ""
     """If set, the row applies only to objects that have an owner of this kind."""
     annotation: str = ""
-    """It is "true" from the object's creation until its status and its owners are restored."""
+    """An annotation that is "true" from the object's creation until status and owners are back."""
     waits_for_status: bool = False
     """Whether that annotation pauses a controller that needs the old status."""
     precedes_secrets: bool = False
-    """Whether it is restored before the Secrets. Its `annotation` must then pause its controller."""
+    """Whether to restore the object before Secrets. An `annotation` must pause its controller."""
     defines_data: bool = False
-    """Whether older contents can delete other objects' data, and so need the question about data."""
+    """Whether older contents can delete other objects' data, so `undo` must ask (losses.py)."""
     omits_status: bool = False
     """Whether the old status is not restored."""
     tolerated: tuple[str, ...] = ()
     """The path of a field that a newer object may set, and still count as the restored one."""
     temporary_label: str = ""
-    """Deleting an owned object that has this label is no accident."""
+    """A label that marks an owned object as temporary, so that its deletion is no accident."""
     expects_change: Callable[[JsonObject], bool] | None = None
-    """Says of the live `owner` whether new values in its restored Secret are only a warning."""
+    """Given the live `owner`, says whether new values in its restored Secret are only a warning."""
     check: Callable[[UndoStep, FindObject], StepNote | None] | None = None
-    """Says what harm a restore does. A note with a remedy is a question, and any other a warning."""
+    """Returns the harm of a restore. A note with a remedy is a question, any other a warning."""
 
 
 def _check_external_secret(step: UndoStep, find: FindObject) -> StepNote | None:
+    """Returns a note if the restored ExternalSecret would generate a new password."""
     target = get_mapping(step.wanted, "spec", "target")
     if not _has_generator(step.wanted) or target.get("creationPolicy") == "None":
         return None
@@ -72,7 +76,7 @@ def _has_generator(external_secret: JsonObject) -> bool:
 
 
 def _rotates(external_secret: JsonObject) -> bool:
-    """Whether it rewrites its Secret so often that the application must expect new values."""
+    """Whether the Secret is rewritten so often that the application must expect new values."""
     spec = get_mapping(external_secret, "spec")
     is_periodic = get_string(spec, "refreshPolicy") in ("", "Periodic")
     if not is_periodic or get_mapping(spec, "target").get("immutable"):
@@ -93,6 +97,7 @@ def _is_of_cert_manager(certificate: JsonObject) -> bool:
 
 
 def _check_push_secret(step: UndoStep, _: FindObject) -> StepNote | None:
+    """Returns a note if the restored PushSecret would overwrite a password at the provider."""
     generator = get_mapping(step.wanted, "spec", "selector", "generatorRef")
     if not generator or get_string(step.wanted, "spec", "updatePolicy") == "IfNotExists":
         return None
@@ -100,6 +105,7 @@ def _check_push_secret(step: UndoStep, _: FindObject) -> StepNote | None:
 
 
 def _check_rollout(step: UndoStep, _: FindObject) -> StepNote | None:
+    """Returns a note if restoring the Rollout would promote an aborted or unfinished update."""
     status = get_mapping(step.wanted, "status")
     images = _list_images(step.wanted)
     is_complete = status.get("stableRS") in (None, status.get("currentPodHash"))
@@ -165,7 +171,8 @@ _ADD_ONS: Final = (
     ),
     AddOn(
         kind="pushsecrets.external-secrets.io",
-        reason="A new PushSecret runs its generator, and by default overwrites the provider's value.",
+        reason="A new PushSecret runs its generator, "
+        "and by default overwrites the provider's value.",
         source="https://github.com/external-secrets/external-secrets: pkg/controllers/pushsecret",
         check=_check_push_secret,
     ),
@@ -209,7 +216,8 @@ _ADD_ONS: Final = (
     ),
     AddOn(
         kind="compositeresourcedefinitions.apiextensions.crossplane.io",
-        reason="It holds the schema and the defaults of its composites, and can enforce a Composition.",
+        reason="It holds the schema and the defaults of its composites, "
+        "and can enforce a Composition.",
         source="https://github.com/crossplane/crossplane: apis/apiextensions",
         defines_data=True,
     ),
@@ -223,6 +231,7 @@ _ADD_ONS: Final = (
 
 
 def find_add_ons(place: ObjectLocation, document: JsonObject) -> list[AddOn]:
+    """Returns the rules that apply to the object."""
     references = get_list(document, "metadata", "ownerReferences")
     owners = {"", *(get_string(reference, "kind") for reference in references)}
     kinds = (place.qualified_resource, place.group)

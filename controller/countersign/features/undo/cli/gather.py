@@ -1,6 +1,7 @@
-"""Runs the steps of select/, and does what must happen between them: it prints, asks and waits.
+"""Turns the arguments of `undo` into a selection that is ready for planning.
 
-The functions raise CountersignError.
+The functions in select/ only read. This module calls them, and in between it prints, asks the user,
+and waits for deletions that are still running. The functions raise CountersignError.
 """
 
 from functools import partial
@@ -84,10 +85,12 @@ def _wait_for_records(context: Context, selection: Selection) -> Selection:
 
 
 def _wait_for_cascades(context: Context, selection: Selection) -> Selection:
+    """Waits until the selected cascades have ended and their retained volumes have records."""
     cluster = context.cluster
     entries = selection.cascades.expand(selection.causes)
     awaited = [entry for entry in entries if entry.place not in selection.unfinished]
     unfinished = {**selection.unfinished, **wait_for_entries(context, selection.history, awaited)}
+    # The history may have gained entries during the wait.
     scope = build_scope_of_effects(cause.place.effective_namespace for cause in selection.causes)
     history = context.reader.refresh(selection.history, scope)
     cascades = read_cascades(context.reader, history, scope)

@@ -1,6 +1,8 @@
 """Waits until a deletion is complete, because only then has all of it been recorded.
 
-The functions raise CountersignError.
+A deletion can get stuck on a *held* object: a deleted custom resource that only a finalizer keeps.
+A *doomed* object counts as held too: its namespace is terminating, but Kubernetes has yet to delete
+the object itself (read/terminating.py). The functions raise CountersignError.
 """
 
 from collections.abc import Callable, Mapping, Sequence
@@ -46,6 +48,8 @@ _POLLS_BETWEEN_CHECKS: Final = 20  # ten seconds
 
 
 class DeletionStuckError(CountersignError):
+    """A deletion does not end, because the `held` objects remain."""
+
     def __init__(self, held: Sequence[HeldObject]) -> None:
         super().__init__()
         self.held = held
@@ -59,9 +63,10 @@ class DeletionStuckError(CountersignError):
 def _wait_for_deletion(
     context: Context, list_remains: Callable[[], list[JsonObject]], what: str = "the deletion"
 ) -> None:
-    """Waits up to two minutes until nothing remains.
+    """Waits up to two minutes until `list_remains` returns no object.
 
-    It gives up sooner if the same objects are held at two checks, and no pod can be their operator.
+    Gives up sooner if two checks find the same held objects, and one of them has no pod that could
+    be its operator.
     """
     cluster = context.cluster
     reader = HeldObjectReader(cluster)
@@ -99,9 +104,9 @@ def _wait_for_deletion(
 
 
 def wait_for_blockers(context: Context, plan: Plan) -> bool:
-    """Returns True if held objects blocked the plan, and it is out of date after the wait.
+    """Waits for the held objects that block the plan. Returns whether the plan must be rebuilt.
 
-    That is so if their operator has finished with them, or if the doomed ones are terminating now.
+    That is so if their operator has finished with them, or if a doomed one has begun to terminate.
     """
     cluster = context.cluster
     places = {held.place for held in plan.blockers.held if held.unreadable is None}
@@ -126,14 +131,19 @@ def wait_for_blockers(context: Context, plan: Plan) -> bool:
 
 
 def wait_for_record(context: Context, record: DeletionRecord) -> None:
+    """Waits until the record's target, namespaces and PVCs have finished terminating."""
     cluster = context.cluster
     places = [each.entry.place for each in record.unpack_claims()]
     if record.target.qualified_resource == CLAIMS and record.kind is not RecordKind.RELEASED:
         for place, claim in select_present(read_live_objects(cluster, places)).items():
             if is_terminating(claim) and (pods := list_blocking_pods(cluster, place)):
                 raise CountersignError(
-                    f"PVC {place.namespaced_name} is terminating, but pod {pods[0]} still uses it. Its data is safe. It can be restored only after Kubernetes has finished deleting it. "
-                    "At a convenient time, scale that pod's workload to zero, then run the same command again."
+                    f"PVC {place.namespaced_name} is terminating, "
+                    f"but pod {pods[0]} still uses it. "
+                    "Its data is safe. "
+                    "It can be restored only after Kubernetes has finished deleting it. "
+                    "At a convenient time, scale that pod's workload to zero, "
+                    "then run the same command again."
                 )
 
     def list_remains() -> list[JsonObject]:
@@ -150,7 +160,10 @@ def wait_for_record(context: Context, record: DeletionRecord) -> None:
 def wait_for_entries(
     context: Context, history: History, entries: Sequence[HistoryEntry]
 ) -> Mapping[ObjectLocation, str]:
-    """Returns the objects that may still be terminating, or whose namespace may, each with why."""
+    """Waits until the entries' objects have finished terminating.
+
+    Returns the objects that may still be terminating, or whose namespace may, each with the reason.
+    """
     remains = {entry.uid for entry in entries}
     errors: dict[str, str] = {}
 
@@ -181,7 +194,10 @@ def wait_for_entries(
 
 
 def wait_for_volume_records(context: Context, gone: Sequence[HistoryEntry]) -> None:
-    """The operator writes a volume's record some seconds after its PVC is gone."""
+    """Waits until each retained volume of the deleted PVCs and namespaces in `gone` has a record.
+
+    Countersign's operator writes a volume's record some seconds after its PVC is gone.
+    """
     uids = {entry.uid for entry in gone}
 
     def have_records() -> bool:

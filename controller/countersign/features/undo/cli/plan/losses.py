@@ -1,8 +1,12 @@
-"""The one rule against losing data through the writes of `undo` itself.
+"""Keeps the writes of `undo` itself from deleting data.
 
-The history saves a manifest, but not the database or the topic that it stands for. So `undo` does
-not delete an object that stands for data, and gives it older contents only after a question about
-that object (consent.py). No answer allows an update after which Kubernetes itself deletes data.
+An object *stands for data* if its manifest only describes a database, a topic or the like. The
+history saves the manifest, but not the data. For example, if an agent has added a shard to a
+database, the old manifest makes the database's operator delete that shard. So `undo`:
+
+- does not delete such an object, or its owner (`spare_owners_of_data`);
+- gives it older contents only after a question about that object (`add_questions`, consent.py);
+- never makes an update after which Kubernetes itself deletes data (`could_revert_delete_data`).
 
 `--replace` retains a PVC's volume before it deletes the PVC, and has its own checks (volumes.py).
 """
@@ -37,7 +41,7 @@ from countersign.kube.document import (
 )
 from countersign.kube.errors import CountersignError
 
-# No controller derives their data from their manifests, so only their deletion loses any.
+# No controller derives these kinds' data from their manifests, so only a deletion loses any.
 _PASSIVE_KINDS: Final = ("namespaces", CLAIMS)
 _RECONCILE_REQUESTS: Final = (RESTARTED_AT, "argocd.argoproj.io/refresh", "reconcile.fluxcd.io/")
 
@@ -49,11 +53,14 @@ class Ownership(Protocol):
     def read_dependents(
         self, owners: Sequence[JsonObject], /
     ) -> Mapping[ObjectLocation, JsonObject]:
-        """What these objects own, directly or not. Raises CountersignError."""
+        """Returns what these objects own, directly or not. Raises CountersignError."""
 
 
 def stands_for_data(place: ObjectLocation, document: JsonObject, exempt: Collection[str]) -> bool:
-    """Whether its kind or a finalizer says so. `exempt` is the Helm value `exemptFinalizers`."""
+    """Whether the object's kind, or one of its finalizers, shows that there is data behind it.
+
+    `exempt` are the finalizers that do not count: the Helm value `exemptFinalizers`.
+    """
     from countersign.api.finalizers import list_protecting_finalizers  # noqa: PLC0415  # Imported lazily for a fast start
     from countersign.api.protected_kinds import DATA_KINDS  # noqa: PLC0415  # Likewise
     from countersign.api.types import GroupResource  # noqa: PLC0415  # Likewise
@@ -67,9 +74,10 @@ def stands_for_data(place: ObjectLocation, document: JsonObject, exempt: Collect
 def spare_owners_of_data(
     cluster: Ownership, steps: Sequence[UndoStep], exempt: Collection[str]
 ) -> list[UndoStep]:
-    """Skips each deletion that would, or might, take along an object that stands for data."""
+    """Skips each deletion that would, or might, also delete an object that stands for data."""
     doomed = [step for step in steps if step.action is UndoAction.DELETE]
-    # This search lists every kind, on which a Helm revert of built-in kinds must not depend.
+    # Only the dependents of custom resources are searched. The search lists every kind, and
+    # reverting a Helm upgrade of built-in kinds must not depend on that.
     custom = [step for step in doomed if is_custom_resource_group(step.place.group)]
     dangers = _find_owners_of_data(cluster, custom, exempt) if custom else {}
     for step in doomed:
@@ -94,7 +102,7 @@ def _find_owners_of_data(
 
 
 def _explain_danger_to_claims(cluster: Ownership, step: UndoStep) -> StepNote | None:
-    """None if the live object owns no PVC."""
+    """Returns a note if deleting the live object would or might delete a PVC, and else None."""
     owners = cluster.find_owners_of_claims(step.place.namespace)
     if owners is None:
         return StepCause.MAY_OWN_CLAIMS.of()
@@ -104,6 +112,7 @@ def _explain_danger_to_claims(cluster: Ownership, step: UndoStep) -> StepNote | 
 
 
 def deletes_its_claims(live: JsonObject) -> bool:
+    """Whether the object is a StatefulSet whose PVCs are deleted with it."""
     policy = get_string(live, "spec", "persistentVolumeClaimRetentionPolicy", "whenDeleted")
     return policy == "Delete"
 
@@ -116,8 +125,9 @@ def add_questions(
 ) -> list[UndoStep]:
     """Sets the `question` of each step that gives older contents to an object with data.
 
-    `later` are the latest deletions of the steps' names, where those are not selected. Without a
-    `cluster`, it reads nothing, and sets `may_get_question` where only the PVCs' owners could tell.
+    `later` are unselected deletions: the latest of each name that was reused and deleted again.
+    Without a `cluster`, nothing is read, and a step gets `may_get_question` if only the owners of
+    the live PVCs could tell.
     """
     deletions = {step.place.key: step.deletions[-1] for step in steps if step.deletions}
     deletions |= {change.entry.place.key: change for change in later if not change.entry.lost}
@@ -159,7 +169,7 @@ def add_questions(
 
 
 def _diff_with(step: UndoStep, latest: JsonObject) -> Sequence[JsonObject]:
-    """Compares what the step writes with the object's `latest` version."""
+    """Returns the fields in which what the step writes differs from the `latest` version."""
     if step.action is UndoAction.REVERT:
         return diff_fields(step.wanted, latest)
     is_passive = step.place.qualified_resource in _PASSIVE_KINDS
@@ -170,18 +180,22 @@ def _diff_with(step: UndoStep, latest: JsonObject) -> Sequence[JsonObject]:
 
 
 def _may_cause_loss(step: UndoStep, field: JsonObject) -> bool:
-    """Helm relabels every object at each upgrade. Annotations often hold a deletion policy."""
+    """Whether a controller might delete data if this field gets its old value.
+
+    Most labels do not count, because Helm relabels every object at each upgrade. Most annotations
+    do, because they often hold a deletion policy.
+    """
     is_passive = step.place.qualified_resource in _PASSIVE_KINDS
     match field["path"]:
         case [*_, "metadata", member, key] if member == "labels" or is_passive:
             return _triggers_deletion(member, key, field)
         case [*_, "metadata", "annotations", str(key)]:
             return not (is_bookkeeping(field) or key.startswith(_RECONCILE_REQUESTS))
-        case [*_, "template", "metadata"]:  # It has got its first label, for example.
+        case [*_, "template", "metadata"]:  # For example, the template got its first label.
             sides = ({"spec": {"metadata": get_mapping(field, side)}} for side in ("old", "new"))
             return any(_may_cause_loss(step, inner) for inner in diff_fields(*sides))
         case ["spec", *_, "containers" | "initContainers", {}, "image"]:
-            return stands_for_data(step.place, {}, ())  # Its kind alone says so.
+            return stands_for_data(step.place, {}, ())  # Only the kind counts, not finalizers.
         case ["metadata", "finalizers"] if is_terminating(step.live):
             return True
         case _:

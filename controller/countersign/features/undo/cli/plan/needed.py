@@ -1,6 +1,7 @@
-"""Adds to a draft what its objects cannot work without (joins.py).
+"""Adds to a draft of the plan what its objects cannot work without.
 
-The functions raise CountersignError.
+For example, a restored StatefulSet needs its PVCs and the Secret that it mounts, even if the user
+has not selected them. joins.py calls the `add_` functions, which raise CountersignError.
 """
 
 from collections.abc import Mapping, Sequence
@@ -29,7 +30,7 @@ from countersign.features.undo.history.entry import CREATE, HistoryEntry, Object
 
 
 def add_retained_claims(context: Context, draft: Draft) -> Draft:
-    """Adds the PVCs of restored objects, and decides for every PVC whether it gets its old volume."""
+    """Adds the PVCs of restored objects, and decides whether each PVC gets its old volume."""
     records = context.records
     steps = list(draft.steps)
     names = [get_volume_name(step.wanted) for step in steps if needs_old_volume(step)]

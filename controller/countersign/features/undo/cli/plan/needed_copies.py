@@ -1,4 +1,8 @@
-"""Finds the copies of needed objects in the history. The methods raise KubectlError."""
+"""Finds in the history the copies of objects that restored objects need (needs.py).
+
+For example, if a restored Deployment mounts a Secret that is absent, this module finds the entry of
+that Secret's deletion. The methods raise KubectlError.
+"""
 
 from collections import defaultdict
 from collections.abc import Sequence
@@ -17,7 +21,10 @@ from countersign.kube.document import get_mapping
 
 
 class NeededCopies:
-    """The recorded deletions in the namespaces of some needs, which the history must cover."""
+    """An index of the recorded deletions in the namespaces of the needed objects.
+
+    `scope` has those namespaces. The `history` must have been read for all of them.
+    """
 
     def __init__(self, context: Context, history: History, needs: Sequence[Need]) -> None:
         self._reader = context.reader
@@ -32,12 +39,16 @@ class NeededCopies:
                 self._slices.append(entry)
 
     def find_latest(self, need: Need) -> HistoryEntry | None:
-        """Returns None if the history has no copy."""
+        """Returns the needed object's latest deletion that has a copy, or None if none has."""
         copies = [entry for entry in self._list_deletions(need) if not entry.lost]
         return max(copies, key=lambda entry: entry.at, default=None)
 
     def find_deleted_near(self, need: Need, times: Sequence[datetime]) -> list[HistoryEntry]:
-        """For each object that meets the need, returns the deletion nearest to one of the times."""
+        """Returns the needed object's deletion that is nearest to one of the `times`.
+
+        Deletions further away than LONGEST_PRUNE do not count. Several EndpointSlices can meet one
+        need, so the result is a list, with one deletion for each object.
+        """
 
         def measure_distance(entry: HistoryEntry) -> timedelta:
             return min((abs(entry.at - time) for time in times), default=timedelta.max)
@@ -49,7 +60,7 @@ class NeededCopies:
         return list(nearest.values())
 
     def is_part_of(self, deletion: HistoryEntry, release: str) -> bool:
-        """Whether the copy's own annotations name this Helm release."""
+        """Whether the deleted object's own annotations name this Helm release."""
         body = self._reader.load_bodies(self._history, [deletion])[0].body
         return bool(release) and get_annotated_release(get_mapping(body, "object")) == release
 
@@ -60,7 +71,10 @@ class NeededCopies:
         return [entry for entry in deletions if need.uid in ("", entry.uid)]
 
     def _index_slices(self) -> None:
-        """Files each EndpointSlice under the Endpoints of its Service, which only its body names."""
+        """Indexes each deleted EndpointSlice under the key of its Service's Endpoints.
+
+        Only an entry's body names the Service, so the bodies are loaded when a need asks for them.
+        """
         for change in self._reader.load_bodies(self._history, self._slices):
             service = get_sliced_service(get_mapping(change.body, "object"))
             endpoints = change.entry.place._replace(group="", resource="endpoints", name=service)

@@ -1,6 +1,8 @@
-"""What a restored object needs in order to work. `_RULES` is the whole table.
+"""Says which other objects a restored object needs in order to work.
 
-A rule looks at one object, and names others. It does not know whether they exist (absent.py).
+For example, a Deployment needs the Secrets that its pods mount, and a custom resource its CRD.
+Start with `list_needs`, which applies each rule in `_RULES`. A rule looks at one object, and names
+others. absent.py then checks whether those exist.
 """
 
 from collections.abc import Callable, Iterator, Sequence
@@ -36,33 +38,35 @@ class Relation(Enum):
     OWNER = auto()
     RELEASE = auto()
     DEFINITION = auto()
-    """It is the CRD of the object, or of its owner."""
+    """The object needs its own CRD, or that of its owner."""
     ROLE = auto()
     ENDPOINTS = auto()
     """`Need.place` is the Service's Endpoints, but one of its EndpointSlices will do too."""
 
 
 class Need(NamedTuple):
+    """The fact that the object at `needed_by` needs the one at `place`."""
+
     place: ObjectLocation
     needed_by: ObjectLocation
     relation: Relation
     is_required: bool = True
-    """If not, its absence gets only a warning."""
+    """Whether the absence of the needed object is a failure, as opposed to a warning."""
     revision: ObjectLocation | None = None
-    """The Helm revision whose manifest lists it, if `needed_by` is another object of that release."""
+    """The Helm revision that lists the needed object, unless `needed_by` is that revision."""
     uid: str = ""
     """The UID that an owner had. A copy with another UID is not that owner's."""
 
     @property
     def release(self) -> str:
-        """The Helm release whose manifest lists it, or ""."""
+        """The Helm release whose manifest lists the needed object, or ""."""
         if self.relation is not Relation.RELEASE:
             return ""
         return parse_revision_name(self.revision or self.needed_by)[0]
 
 
 class Kinds(Protocol):
-    """What the API server serves."""
+    """Looks up the kinds that the API server serves. read/kinds.py explains the methods."""
 
     def locate(self, api_version: str, kind: str, namespace: str, name: str) -> ObjectLocation: ...
 
@@ -85,7 +89,7 @@ _WORKLOADS: Final = (
     "replicationcontrollers",
     "statefulsets.apps",
 )
-# Each has the path to a reference, its field with the name, and the resource that it refers to.
+# Each row has the path to a reference, the field that holds the name, and the named resource.
 _VOLUME_REFERENCES: Final = (
     (("configMap",), "name", "configmaps"),
     (("secret",), "secretName", "secrets"),
@@ -140,9 +144,9 @@ def _list_needs_of_pods(place: ObjectLocation, workload: JsonObject, kinds: Kind
 
 
 def _list_pod_references(pod: JsonObject, placeholders: Sequence[str]) -> Iterator[tuple[str, str]]:
-    """The resource and the name of each object without which the pod does not start.
+    """Yields the resource and the name of each object without which the pod does not start.
 
-    A StatefulSet replaces the volumes that have the names of its claim templates, the `placeholders`.
+    `placeholders` are a StatefulSet's claim templates, which replace the volumes of the same names.
     """
     yield "serviceaccounts", get_string(pod, "serviceAccountName")
     volumes = []
@@ -174,7 +178,10 @@ def _locate_owner(
 
 
 def _list_objects_of_release(place: ObjectLocation, revision: JsonObject, kinds: Kinds) -> _Found:
-    """The objects of a revision that is not deployed may have gone on purpose, or never existed."""
+    """Yields the objects in the manifest of a Helm revision, if that revision is deployed.
+
+    The objects of any other revision may have been deleted on purpose, or may never have existed.
+    """
     is_deployed = get_string(revision, "metadata", "labels", "status") == "deployed"
     if is_deployed and parse_revision_name(place)[1]:
         with suppress(ReleaseTooLargeError):  # absent.py names it as not checked.
@@ -182,14 +189,14 @@ def _list_objects_of_release(place: ObjectLocation, revision: JsonObject, kinds:
 
 
 def locate_manifest(place: ObjectLocation, revision: JsonObject, kinds: Kinds) -> _Found:
-    """Raises ReleaseTooLargeError."""
+    """Yields the objects in a Helm revision's manifest. Raises ReleaseTooLargeError."""
     for reference in list_manifest(place, revision):
         if reference != UNPARSED:
             yield _locate_reference(place, reference, kinds)
 
 
 def _list_definitions(place: ObjectLocation, document: JsonObject, kinds: Kinds) -> _Found:
-    """A kind that is served has its CRD, or needs none."""
+    """Yields the CRDs of the object and its owners, unless the API server serves their kinds."""
     for user, is_required in ((place, True), *_list_owners(place, document, kinds)):
         if "." in user.group and kinds.knows_plural(user) and not kinds.serves(user):
             yield _DEFINITIONS._replace(name=user.qualified_resource), is_required
@@ -203,6 +210,7 @@ def _list_cluster_role(place: ObjectLocation, binding: JsonObject, _: Kinds) -> 
 
 
 def _list_endpoints(place: ObjectLocation, service: JsonObject, _: Kinds) -> _Found:
+    """Yields the Endpoints of a Service without a selector, which Kubernetes does not create."""
     if place.qualified_resource != "services" or get_mapping(service, "spec", "selector"):
         return
     # Some headless Services exist only to give a StatefulSet's pods a domain.
@@ -221,7 +229,7 @@ _RULES: Final[dict[Relation, _Rule]] = {
 
 
 def list_needs(step: UndoStep, kinds: Kinds) -> list[Need]:
-    """What the step's object needs after the undo. Of a revert, only what it needs anew."""
+    """Returns what the object needs after the undo. For a revert, only the added needs count."""
     needs = _apply_rules(step.place, get_resulting_object(step), kinds)
     if step.action is UndoAction.REVERT:
         unchanged = set(_apply_rules(step.place, step.live, kinds))
@@ -234,10 +242,10 @@ def list_needs(step: UndoStep, kinds: Kinds) -> list[Need]:
 def list_needs_of_members(
     members: Sequence[ObjectLocation], place: ObjectLocation, revision: JsonObject, kinds: Kinds
 ) -> list[Need]:
-    """What restored objects need of a release whose `revision` has stayed in the cluster at `place`.
+    """Returns what the restored `members` of a Helm release need: the objects in its manifest.
 
-    An object that the manifest does not list has left the release, and needs nothing of it.
-    Raises ReleaseTooLargeError.
+    The manifest is that of the `revision` that has stayed in the cluster, at `place`. A member that
+    it does not list has left the release, and needs nothing of it. Raises ReleaseTooLargeError.
     """
     listed = dict(locate_manifest(place, revision, kinds))
     names = {needed.key for needed in listed}
@@ -301,7 +309,7 @@ def _locate_beside(place: ObjectLocation, resource: str, name: str) -> ObjectLoc
 def _locate_reference(
     place: ObjectLocation, reference: Reference, kinds: Kinds
 ) -> tuple[ObjectLocation, bool]:
-    """What runs once or comes and goes, such as a Job, is not required."""
+    """Locates the referenced object. It is optional if it runs once or is short-lived, as a Job."""
     namespace = reference.namespace or place.namespace
     needed = kinds.locate(reference.api_version, reference.kind, namespace, reference.name)
     is_short_lived = needed.qualified_resource in RECREATED_BY_CONTROLLERS

@@ -1,6 +1,8 @@
-"""Says why a step is taken, or why it falls short.
+"""The remarks that the user reads beside a step: why it is taken, or why it falls short.
 
-Code compares causes. Only the functions at the end make sentences, when they are printed.
+A `StepNote` is a `NoteReason` with the details for its placeholders. For example,
+`NoteReason.WENT_WITH.of(place)` is printed as "it went with Namespace shop", where "it" is the
+step's object. Code compares the reasons, and a note becomes text only when it is printed.
 """
 
 from collections.abc import Iterable, Sequence
@@ -24,9 +26,9 @@ class Rerun(Enum):
     INTO_EXISTING = auto()
     REPLACE = auto()
     BY_NAME = auto()
-    """It selects only the changes that the note's first detail names."""
+    """The command selects only the changes that the note's first detail names."""
     EXCEPT = auto()
-    """It skips the objects that the note's first detail names."""
+    """The command skips the objects that the note's first detail names."""
     WAIT = auto()
 
 
@@ -46,10 +48,11 @@ READ_AGAIN: Final = "Once the API server answers, run:"
 
 @unique
 class NoteReason(Enum):
-    """Each value is the template of a sentence, what the user can do, and the command for that.
+    """What a note says. Each value is a `template`, optionally with a `remedy` and a `rerun`.
 
-    Objects are reported together if their sentences are the same up to the colon. A cause that
-    only follows from another has no remedy.
+    The remedy tells the user what to do, and `rerun` chooses the command that is printed after it.
+    A reason that only follows from another has no remedy. Objects are reported together if their
+    sentences are the same up to the colon.
     """
 
     def __init__(self, template: str, remedy: str = "", rerun: Rerun | None = None) -> None:
@@ -111,7 +114,8 @@ class NoteReason(Enum):
     # Questions and warnings from add_ons.py
     GENERATES_PASSWORD = (
         "its controller would overwrite a generated password: {}",
-        "To keep the password, create the ExternalSecret yourself with spec.target.immutable: true. "
+        "To keep the password, "
+        "create the ExternalSecret yourself with spec.target.immutable: true. "
         f"(To get a new one, a script needs {ALLOW_ONE}.) Then run:",
         Rerun.SAME,
     )
@@ -174,7 +178,8 @@ class NoteReason(Enum):
     WITH_NAMESPACE = "undo stops unless it may restore into namespace {}"
     PRIVILEGED = (
         "it is privileged, and you have not confirmed it",
-        "To be asked about the privileged objects (a script needs --privileged), run in a terminal:",
+        "To be asked about the privileged objects (a script needs --privileged), "
+        "run in a terminal:",
         Rerun.SAME,
     )
     WITH_PRIVILEGED = "it returns only with the privileged objects"
@@ -184,7 +189,8 @@ class NoteReason(Enum):
     WOULD_FINISH_DELETION = "it could start an operator that finishes deleting {}, with the data"
     MAY_FINISH_DELETION = (
         "undo cannot check whether it would start an operator that finishes deleting {}: {}",
-        "Ask a cluster administrator whether those, or their namespaces, are terminating. If not, add --finish-deletions.",
+        "Ask a cluster administrator whether those, or their namespaces, are terminating. "
+        "If not, add --finish-deletions.",
     )
     # Missing knowledge
     COPY_LOST = (
@@ -193,7 +199,8 @@ class NoteReason(Enum):
     )
     NO_COPY = (
         "the history has no copy of it from this deletion",
-        "Unless it still exists or `undo` lists it, recreate it from your own manifests or backups.",
+        "Unless it still exists or `undo` lists it, "
+        "recreate it from your own manifests or backups.",
     )
     MALFORMED = (
         "its contents or its history entries are malformed",
@@ -213,7 +220,8 @@ class NoteReason(Enum):
     )
     LEFT_TO_OWNER = (
         "revision {} is not reverted",
-        "Ask the release's owner to deploy the right version with their own permissions, because Helm acts on stored revisions that the namespace's users can write.",
+        "Ask the release's owner to deploy the right version with their own permissions, "
+        "because Helm acts on stored revisions that the namespace's users can write.",
     )
     REINSTALLED = (
         "its Helm release has been installed again",
@@ -228,7 +236,9 @@ class NoteReason(Enum):
     # Volumes
     VOLUME_GONE = (
         "its PersistentVolume no longer exists: {}",
-        "A retained disk outlives its PersistentVolume, so look for it in your storage system before you use your own backups. To restore its workloads, create a new PVC, and skip this one with --except.",
+        "A retained disk outlives its PersistentVolume, "
+        "so look for it in your storage system before you use your own backups. "
+        "To restore its workloads, create a new PVC, and skip this one with --except.",
     )
     VOLUME_NOT_RETAINED = (
         "Countersign does not retain its disk: PersistentVolume {} still exists",
@@ -250,7 +260,8 @@ class NoteReason(Enum):
     )
     MAY_NOT_SAVE = (
         "its current contents cannot be saved first: you may not {}",
-        "To lose them permanently, add --accept-loss. To keep them, ask a cluster administrator to run:",
+        "To lose them permanently, add --accept-loss. "
+        "To keep them, ask a cluster administrator to run:",
         Rerun.SAME,
     )
     MAY_NOT_REPLACE = (
@@ -330,7 +341,9 @@ class NoteReason(Enum):
     )
     CHANGED_AGAIN = (
         "a controller has changed it again since it was replaced",
-        "Stop that controller, or remove its reason, such as cert-manager's latest CertificateRequest. Then run:",
+        "Stop that controller, or remove its reason, "
+        "such as cert-manager's latest CertificateRequest. "
+        "Then run:",
         Rerun.REPLACE,
     )
     KEYS_OVERWRITTEN = (
@@ -342,6 +355,7 @@ class NoteReason(Enum):
     STILL_DIFFERS = "it still differs from its previous version", "To try again, run:", Rerun.SAME
 
     def of(self, *details: Detail) -> "StepNote":
+        """Returns a note with this reason. The `details` fill the template's placeholders."""
         return StepNote(self, details)
 
 
@@ -369,7 +383,7 @@ def needs_administrator(remedy: str) -> bool:
 
 
 def describe_notes(notes: Iterable[StepNote], names: ObjectNames) -> str:
-    """Returns one line, without the remedies."""
+    """Returns the notes as one line, without their remedies."""
     return "; ".join(" ".join(note.describe(names).split()) for note in notes)
 
 

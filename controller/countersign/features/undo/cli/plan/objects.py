@@ -1,6 +1,12 @@
-"""Plans the step for one object, from its recorded changes and its live version.
+"""Chooses the action for each object, from its recorded changes and its live version.
 
-features/undo/history/evidence.py decides which changes the API server really stored.
+rewind.py first reverts the changes in memory. `_choose_action` then tells three cases apart: the
+changes deleted the object (`plan_recreation`), created it (`_plan_removal`), or only updated it
+(`plan_revert`). history/evidence.py decides which changes the API server really stored.
+
+`created` is the flag `--created`: also delete the objects that the changes created. `replace` is
+`--replace`: also replace an object that somebody else has created under the same name. `exempt` is
+the Helm value `exemptFinalizers`.
 """
 
 from collections.abc import Iterable, Sequence
@@ -69,7 +75,7 @@ def plan_undo(
     replace: bool = False,
     exempt: Sequence[str] = (),
 ) -> list[UndoStep]:
-    """Plan one step for each object name, the most recently changed first."""
+    """Plans one step for each object name, the most recently changed first."""
     steps = []
     groups = group_changes_by_object(changes)
     for group in sorted(groups, key=lambda each: each[-1].entry.at, reverse=True):
@@ -98,7 +104,7 @@ def plan_undo(
 def _plan_unreadable(
     place: ObjectLocation, changes: Sequence[RecordedChange], found: Unreadable, *, created: bool
 ) -> UndoStep:
-    """The step fails, unless the object is new, and would have been left alone anyway."""
+    """Plans a step that fails, unless the unreadable object is new and would stay anyway."""
     why = StepCause.UNREADABLE.of() if found.is_denied else StepCause.READ_FAILED.of(found.error)
     step = UndoStep(UndoAction.STAYS, place, changes, {}, {}, [why], unreadable=found)
     operations = [change.entry.operation for change in changes]
@@ -115,11 +121,7 @@ def plan_undo_step(
     replace: bool = False,
     exempt: Sequence[str] = (),
 ) -> UndoStep:
-    """`changes` are the object's stored changes, the oldest first.
-
-    With `created`, also delete an object that they created. With `replace`, also replace an object
-    that somebody else has created under its name. `exempt` is the Helm value `exemptFinalizers`.
-    """
+    """Plans the step for one object. `changes` are its stored changes, the oldest first."""
     place = changes[-1].entry.place
     pending = [each for each in changes if not each.is_fully_undone]
     deletions = [each for each in changes if each.entry.operation == DELETE]
@@ -153,7 +155,7 @@ def _is_deleted_again(changes: Sequence[RecordedChange], live: JsonObject) -> bo
 
 
 def _is_routinely_removed(place: ObjectLocation, copy: JsonObject) -> bool:
-    """Whether it is an old Helm revision, a Job that is cleaned up, or the like of a ReplicaSet."""
+    """Whether the copy is an old Helm revision, a Job that is cleaned up, a ReplicaSet or such."""
     if parse_revision_name(place)[1]:
         return get_string(copy, "metadata", "labels", "status") == "superseded"
     return place.qualified_resource in RECREATED_BY_CONTROLLERS and (
@@ -164,7 +166,7 @@ def _is_routinely_removed(place: ObjectLocation, copy: JsonObject) -> bool:
 
 
 def _name_latest_copy(changes: Sequence[RecordedChange]) -> list[str]:
-    """Names the latest deletion, whoever made it, and the selected changes of the same object."""
+    """Names the entries of the latest deletion, by anyone, and its object's selected changes."""
     deletions = [change for change in changes if change.entry.operation == DELETE]
     latest = (deletions or changes)[-1]
     same = [change for change in changes if change.entry.uid == latest.entry.uid]
@@ -182,7 +184,7 @@ def _choose_action(
     step: UndoStep, exempt: Sequence[str], *, created: bool, replace: bool
 ) -> UndoStep:
     if any(change.entry.lost == NAME_TOO_LONG for change in step.changes):
-        # It may exist under its whole name.
+        # The entry has only the start of the name, so the object may exist under its whole name.
         return step.skip(StepCause.COPY_LOST.of(NAME_TOO_LONG), action=UndoAction.CANNOT)
     rewind = Rewind(step.live)
     for change in reversed(step.changes):
@@ -218,6 +220,7 @@ def _aim_at(step: UndoStep, version: Version) -> UndoStep:
 
 
 def plan_revert(step: UndoStep, *, replace: bool = False) -> UndoStep:
+    """Plans the update from `step.live` to `step.wanted`, unless it is unsafe or impossible."""
     fields = diff_fields(step.wanted, step.live, omit_new_values=True)
     # Reverting a rollout restart would restart the pods again.
     if all(is_bookkeeping(each) or each["path"][-1] == RESTARTED_AT for each in fields):
@@ -239,7 +242,7 @@ def plan_revert(step: UndoStep, *, replace: bool = False) -> UndoStep:
 
 
 def changes_pod_security(namespace: UndoStep, workload: UndoStep) -> bool:
-    """Whether the first step is meant to give the workload's namespace another level."""
+    """Whether the first step is meant to change the Pod Security level for the workload."""
     place = namespace.place
     if (place.qualified_resource, place.name) != ("namespaces", workload.place.namespace):
         return False
@@ -268,6 +271,7 @@ def _plan_removal(step: UndoStep, exempt: Sequence[str], *, created: bool) -> Un
 
 
 def plan_recreation(step: UndoStep, rewind: Rewind, *, replace: bool = False) -> UndoStep:
+    """Plans the step for an object that the selected changes deleted."""
     step = _aim_at(step, rewind.earliest)
     if would_creation_start_backup_or_job(step.place):
         step = step._replace(obstacles=())
@@ -314,7 +318,10 @@ def _plan_replacement(step: UndoStep, rewind: Rewind, *, replace: bool) -> UndoS
 
 
 def _is_later_run_of_hook(step: UndoStep) -> bool:
-    """Hooks of other kinds, such as a Secret, can hold what the reverted workloads need."""
+    """Whether the deleted object and the live one are both Jobs that are hooks, such as Helm's.
+
+    Hooks of other kinds do not count: a Secret, say, can hold what the reverted workloads need.
+    """
     policies = map(get_hook_deletion_policy, (step.wanted, step.live))
     return step.place.qualified_resource == "jobs.batch" and None not in policies
 

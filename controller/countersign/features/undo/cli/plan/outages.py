@@ -1,4 +1,8 @@
-"""Finds what must stop so that a plan can be applied. The user reads it before the question."""
+"""Finds the workloads and pods that must stop, so that the user knows before confirming a plan.
+
+For example, `--replace` deletes a newer PVC to restore the old one. Kubernetes finishes deleting a
+PVC only when no pod uses it, so the StatefulSet that mounts it is deleted and created again too.
+"""
 
 from collections.abc import Mapping, Sequence
 from typing import Final, NamedTuple
@@ -20,11 +24,11 @@ _IMMUTABLE_FIELDS: Final = {
 
 class Outages(NamedTuple):
     workloads: frozenset[ObjectLocation]
-    """`--replace` deletes these, and creates them again."""
+    """The workloads that `--replace` deletes and creates again."""
     pods: Mapping[ObjectLocation, ObjectLocation]
-    """The other pods that keep a PVC from going, each with that PVC. The user must delete them."""
+    """The other pods that block a PVC's deletion, each with that PVC. The user must delete them."""
     unchecked: Sequence[ObjectLocation]
-    """The PVCs that must go, and whose pods cannot be listed."""
+    """The PVCs that must be deleted, and whose pods cannot be listed."""
 
 
 def find_outages(cluster: KubectlClient, steps: Sequence[UndoStep], *, replace: bool) -> Outages:
@@ -49,7 +53,7 @@ def find_outages(cluster: KubectlClient, steps: Sequence[UndoStep], *, replace: 
 
 
 def list_recreated(steps: Sequence[UndoStep], *, replace: bool) -> list[UndoStep]:
-    """The workloads and PVCs that `--replace` deletes. It updates other workloads in place."""
+    """Returns the workloads and PVCs that `--replace` deletes instead of updating them in place."""
     recreated = {step.place: step for step in list_replaced_with_claims(steps)}
     for step in steps:
         field = _IMMUTABLE_FIELDS.get(step.place.qualified_resource)
@@ -61,9 +65,10 @@ def list_recreated(steps: Sequence[UndoStep], *, replace: bool) -> list[UndoStep
 
 
 def count_stopped_as_replaced(steps: Sequence[UndoStep]) -> list[UndoStep]:
-    """A workload that is recreated only for its PVC is counted as restored, and not as unchanged.
+    """Returns the steps, with REPLACE for each workload that is recreated only for its PVC.
 
-    Do not apply the result: if the PVC is not replaced, that workload must be left alone.
+    The verdict then counts that workload as restored, and not as unchanged. Do not apply the
+    result: if the PVC is not replaced, the workload must be left alone.
     """
     stopped = {step.place for step in list_replaced_with_claims(steps)}
     counted = []
@@ -78,7 +83,7 @@ def count_stopped_as_replaced(steps: Sequence[UndoStep]) -> list[UndoStep]:
 def _select_remaining_pods(
     pods: Sequence[JsonObject], namespace: str, stopped: Sequence[UndoStep]
 ) -> list[JsonObject]:
-    """Returns the pods that have a node, and that do not go by themselves or with a workload."""
+    """Returns the scheduled pods that are neither terminating nor part of a `stopped` workload."""
     workloads = set()
     for step in stopped:
         if step.place.namespace == namespace:

@@ -1,7 +1,11 @@
-"""Adds to a draft what its application had outside its namespaces (joins.py).
+"""Adds to a draft of the plan what the restored application had outside its namespaces.
 
-Both joins wait until all steps have been checked for their needs, so that what joins after them
-has come with them. The functions raise CountersignError.
+For example, uninstalling an operator deletes its namespace, but also its ClusterRoles and CRDs, and
+with the CRDs all their custom resources.
+
+joins.py calls both `add_` functions repeatedly. They add nothing until the needs of all steps have
+been checked. So whatever joins later is in the plan only because of the objects that they added
+(`UndoStep.is_from_outside`). The functions raise CountersignError.
 """
 
 from collections.abc import Sequence
@@ -70,7 +74,7 @@ def add_cluster_copies(context: Context, draft: Draft) -> Draft:
 
 
 def add_contents_of_cluster_objects(context: Context, draft: Draft) -> Draft:
-    """Adds the objects of CRDs, and what those and cluster-scoped custom resources owned."""
+    """Adds what was deleted with the draft's CRDs and cluster-scoped custom resources."""
     if draft.checked < len(draft.steps):
         return draft
     deletions = [step.deletions[-1].entry for step in draft.steps if step.deletions]
@@ -104,6 +108,7 @@ def add_contents_of_cluster_objects(context: Context, draft: Draft) -> Draft:
 
 
 def _list_restored(context: Context, steps: Sequence[UndoStep]) -> list[UndoStep]:
+    """Returns the steps that bring back a deleted object, other than a PVC restored by itself."""
     return [
         step
         for step in steps
@@ -114,6 +119,7 @@ def _list_restored(context: Context, steps: Sequence[UndoStep]) -> list[UndoStep
 
 
 def _may_have_contents(deletion: HistoryEntry) -> bool:
+    """Whether the object is a CRD that may have had objects, or a cluster-wide custom resource."""
     place = deletion.place
     if place.qualified_resource == DEFINITIONS:
         return deletion.object_count != 0

@@ -1,4 +1,8 @@
-"""What outside.py would look up in the whole history for each plan. The list plans each row."""
+"""Speeds up outside.py when many plans are built from one history.
+
+`undo` without arguments builds a plan for each row of its list. Without this index, each plan would
+search the whole history for the cluster-scoped objects that belong to its application.
+"""
 
 from collections import defaultdict
 from collections.abc import Iterable, Mapping, Sequence
@@ -17,12 +21,15 @@ _BATCH_SIZE: Final = 200
 
 
 def _split_into_batches(entries: Sequence[HistoryEntry]) -> list[Sequence[HistoryEntry]]:
-    """One request reads the sealed bodies of a batch, and only these are unpacked at a time."""
+    """Returns batches, so that one request reads many bodies, but few are unpacked at a time."""
     return [entries[start : start + _BATCH_SIZE] for start in range(0, len(entries), _BATCH_SIZE)]
 
 
 class OutsideIndex:
-    """`cascades` are those of the whole `history`, which no plan may widen."""
+    """The lookups that all plans share.
+
+    `cascades` must be those of the whole `history`, and no plan may add namespaces to that history.
+    """
 
     def __init__(self, reader: HistoryReader, history: History, cascades: Cascades) -> None:
         self._reader = reader
@@ -30,7 +37,7 @@ class OutsideIndex:
         self.cascades = cascades
 
     def read_ahead(self, entries: Sequence[HistoryEntry]) -> None:
-        """Fills the caches of live objects and sealed bodies with few requests, for all plans.
+        """Caches the entries' live objects, and the bodies that are in Secrets, with few requests.
 
         Raises KubectlError.
         """
@@ -45,9 +52,11 @@ class OutsideIndex:
     def list_linked(
         self, keys: Iterable[str], others: Sequence[HistoryEntry]
     ) -> list[HistoryEntry]:
-        """Returns the cluster-scoped deletions that have a link with one of the keys, oldest first.
+        """Returns the cluster-scoped deletions that may belong to an application, oldest first.
 
-        They are near one of the `others`, or have an owner. Raises KubectlError.
+        A deletion counts if it has a `Link` (belonging.py) with one of the application's `keys`. It
+        must also be close in time to one of the application's deletions, unless its object had an
+        owner. Raises KubectlError.
         """
         times = sorted(other.at for other in others)
         linked = set()
@@ -59,6 +68,7 @@ class OutsideIndex:
 
     @cached_property
     def _by_link(self) -> Mapping[str, Sequence[HistoryEntry]]:
+        """The deletions of cluster-scoped objects, by the key of each of their links."""
         cascades = Cascades(self._history.list_entries(build_scope([CLUSTER_SCOPE])))
         by_link = defaultdict(list)
         for batch in _split_into_batches(list_deletions_not_by_undo(cascades)):

@@ -1,8 +1,8 @@
-"""Finds the steps of an undo that could give somebody more permissions.
+"""Finds the *privileged* steps of an undo: those that could give somebody more permissions.
 
-History entries can be forged (docs/reference/restoring.md, Forged entries), and `undo` writes with a
-person's permissions. So the check looks only at what would be written, and never at whom an entry
-names.
+History entries can be forged (docs/reference/restoring.md, Forged entries), and `undo` writes with
+a person's permissions. A forged copy of a RoleBinding could thus make an administrator grant a
+role. So the check looks only at what would be written, and never at whom an entry names.
 """
 
 from collections.abc import Collection, Sequence
@@ -27,9 +27,7 @@ from countersign.features.undo.history.inventory import (
 from countersign.features.undo.history.manifests import build_restore_manifest
 from countersign.features.undo.history.validation import MALFORMED_DATA_ERRORS
 from countersign.kube.document import copy_json, get_list
-from countersign.rbac.privileged_accounts import (
-    KUBE_SYSTEM,
-)
+from countersign.rbac.privileged_accounts import KUBE_SYSTEM
 
 # A placeholder agent for the check, because a forged history entry may name any agent.
 _ANY_AGENT: Final = Agent("", ("",), (), "")
@@ -44,8 +42,8 @@ def find_privileged_steps(
 ) -> dict[ObjectLocation, str]:
     """Returns the privileged objects, each with the reason. Raises CountersignError.
 
-    An object needs no check if the operator has seen its contents: it is then in a deletion record,
-    or in that record's inventory.
+    An object needs no check if Countersign's operator has seen its contents: it is then in a
+    deletion record, or in that record's inventory.
     """
     inventory = [each for record in deletions for each in parse_inventory(record.inventory)]
     found = {}
@@ -67,12 +65,13 @@ def find_privileged_steps(
 
 
 def _is_cluster_copy(step: UndoStep) -> bool:
-    """Whether it is a cluster-scoped object that nobody has selected, or that `Always` has copied."""
+    """Whether a cluster-scoped object is unselected, or was copied by `recordDeletions: Always`."""
     is_copied = any(change.entry.is_cluster_copy for change in step.deletions)
     return not step.place.effective_namespace and (step.is_from_outside or is_copied)
 
 
 def _explain_privilege(access: LiveAccess, step: UndoStep, own_namespaces: Collection[str]) -> str:
+    """Returns the text that tells the user why the step is privileged, if it is."""
     place = step.place
     if (
         place.effective_namespace in (KUBE_SYSTEM, *own_namespaces)
@@ -90,7 +89,7 @@ def _explain_privilege(access: LiveAccess, step: UndoStep, own_namespaces: Colle
 
 
 def _adds_grant(step: UndoStep) -> bool:
-    """False if a role or binding only loses rules or subjects, or changes its metadata."""
+    """Whether a role or binding changes, other than in metadata or by losing rules or subjects."""
     if step.action is UndoAction.RESTORE:
         return True
     live = step.live
@@ -104,6 +103,7 @@ def _adds_grant(step: UndoStep) -> bool:
 
 
 def _build_admission_request(step: UndoStep) -> Request:
+    """Returns the step's write as an admission request, on which the agent rules can run."""
     place, is_new = step.place, step.action is UndoAction.RESTORE
     new, old = (
         copy_json(each) if step.action is UndoAction.REVERT else build_restore_manifest(place, each)
@@ -132,7 +132,7 @@ def _build_admission_request(step: UndoStep) -> Request:
 
 
 def _find_agent_rule_violation(access: LiveAccess, request: Request) -> str:
-    """Evaluates the agent rules on the client."""
+    """Runs the agent rules on the client, and describes the first that may deny the request."""
     for row in RULES:
         if row.only_unrecorded_secrets or not row.matches_request(request):
             continue

@@ -1,5 +1,6 @@
-"""Says how the fields of a question would change, so that a person can tell the cure from the harm.
+"""Describes how fields would change, when `undo` asks before a write that may lose data.
 
+A line such as "spec.shards would change from 3 to 2" lets the user judge that write (losses.py).
 Any text may be a password. So only numbers, quantities, durations, booleans and the lengths of
 lists are shown, and not even those where a name suggests a password.
 """
@@ -21,7 +22,7 @@ _SENSITIVE_NAME: Final = re.compile(r"pass|pwd|token|secret|credential|key\b|pin
 
 
 def describe_fields(step: UndoStep, latest: JsonObject, fields: Iterable[JsonObject]) -> list[str]:
-    """Returns a line for each of the `fields` in which the step differs from the `latest` version."""
+    """Returns lines that say how the `fields` would change from `latest` to `step.wanted`."""
     lines: list[str] = []
     for field in fields:
         path = field["path"]

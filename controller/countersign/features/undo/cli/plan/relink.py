@@ -1,6 +1,8 @@
-"""Gives objects their owners back, if they have returned before those.
+"""Gives an object its ownerReferences back, if it was restored before its owner.
 
-The history may not know of their return, since somebody on call may not write to it.
+For example, one run of `undo` restores a Secret, and leaves out the reference to its absent owner.
+When a later run restores that owner, the Secret gets the reference again. The live object shows
+that it is back. The history may not, since a person on call may lack permission to write to it.
 """
 
 from collections.abc import Sequence
@@ -13,6 +15,7 @@ from countersign.kube.document import get_mapping, get_owner_uids, get_uid
 
 
 def plan_links_to_owners(steps: Sequence[UndoStep], history: History) -> list[UndoStep]:
+    """Returns the steps, with FINISH for each ownerless object whose old owner is restored."""
     returning = {get_uid(step.wanted) for step in steps if step.action is UndoAction.RESTORE}
     result = []
     for step in steps:
@@ -27,9 +30,9 @@ def plan_links_to_owners(steps: Sequence[UndoStep], history: History) -> list[Un
 
 
 def _may_hold_newer_data(step: UndoStep, history: History) -> bool:
-    """Whether it is a PVC or a cluster-scoped object that `undo` has not created.
+    """Whether the live object is a PVC or is cluster-scoped, and `undo` has not created it.
 
-    With an owner, it would be deleted when that is.
+    Such an object must not get an owner, because deleting the owner would then delete it too.
     """
     if step.place.namespace and not step.is_claim:
         return False

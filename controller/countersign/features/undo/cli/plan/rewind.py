@@ -1,4 +1,9 @@
-"""Reverts the changes of one object name in memory, the latest first."""
+"""Works out in memory what an object was like before the selected changes.
+
+`Rewind` starts from the live object, and reverts the changes one by one, the latest first. Several
+objects may have had the same name, as when an agent deletes a ConfigMap and creates it again. Each
+of them is a `Version`. A *field* is one difference that an update made (history/fields.py).
+"""
 
 from typing import Final
 
@@ -38,11 +43,12 @@ _BUILT_IN_MANAGERS: Final = (
 
 
 def is_bookkeeping(field: JsonObject) -> bool:
-    """Whether it is an annotation that Kubernetes or kubectl rewrites with other changes."""
+    """Whether the field is an annotation that Kubernetes or kubectl rewrites with other changes."""
     return field["path"][-2:-1] == ["annotations"] and field["path"][-1] in _BOOKKEEPING
 
 
 def list_unreverted_fields(change: RecordedChange) -> list[JsonObject]:
+    """Returns the fields of an update that no earlier run of `undo` has reverted."""
     return [
         each
         for whole in get_list(change.body, "fields")
@@ -52,7 +58,10 @@ def list_unreverted_fields(change: RecordedChange) -> list[JsonObject]:
 
 
 class Version:
-    """One object, from its creation to its deletion. `document` is empty if there is none."""
+    """One object, from its creation to its deletion, while its updates are being reverted.
+
+    `document` is empty if there is no object. `lost` says why a copy of it is missing, or is "".
+    """
 
     def __init__(self, document: JsonObject, lost: str = "") -> None:
         self.document: Json = copy_json(dict(document))
@@ -61,7 +70,7 @@ class Version:
         self._failed: dict[str, JsonObject] = {}
 
     def revert_update(self, change: RecordedChange) -> int:
-        """Returns how many fields were reverted."""
+        """Reverts the update's fields in `document` where possible, and returns how many."""
         self.lost = self.lost or change.why_lost
         if not self.document:
             return 0
@@ -82,7 +91,7 @@ class Version:
         return reverted
 
     def list_conflicts(self) -> list[str]:
-        """The fields that have neither their old values nor those that the changes wrote."""
+        """Names the fields that have neither their old values nor those that the changes wrote."""
         return sorted(
             name
             for name, field in self._failed.items()
@@ -100,7 +109,7 @@ class Version:
         )
 
     def _is_managed_by_kubernetes(self, field: JsonObject) -> bool:
-        """True for the replicas that an autoscaler has set, for example."""
+        """Whether Kubernetes has written the field, such as replicas that an autoscaler has set."""
         *parents, last = (f"f:{step}" for step in field["path"])
         return any(
             get_mapping(each, "fieldsV1", *parents).get(last) == {}
@@ -110,10 +119,13 @@ class Version:
 
 
 class Rewind:
-    """`current` is the live object without the changes, and `earliest` what had the name first.
+    """What is known about one object name, after the changes that were reverted so far.
 
-    `is_new` means that the changes created the live object, and `is_untouched` that nobody else
-    has changed it since. `was_deleted` means that they deleted `earliest`.
+    - `current` is the live object without those changes.
+    - `earliest` is the object that had the name before them, which may be the same one.
+    - `is_new` means that the changes created the live object.
+    - `is_untouched` means that they created it, and that nobody else has changed it since.
+    - `was_deleted` means that they deleted `earliest`.
     """
 
     def __init__(self, live: JsonObject) -> None:
@@ -125,7 +137,7 @@ class Rewind:
         self.was_deleted = False
 
     def revert(self, change: RecordedChange) -> int:
-        """Returns how many fields were reverted."""
+        """Reverts the next older change. Returns how many fields of an update were reverted."""
         if change.entry.operation == UPDATE:
             return self.earliest.revert_update(change)
         if change.entry.operation == CREATE:
@@ -148,7 +160,7 @@ class Rewind:
 
 
 def _is_as_created(document: JsonObject, creation: RecordedChange) -> bool:
-    """A pod that the scheduler has bound to a node since counts as unchanged."""
+    """Whether the object has the contents that it was created with, apart from a pod's node."""
     digest = get_string(creation.body, "digest")
     contents = strip_metadata_and_status(document)
     if matches_digest(contents, digest):

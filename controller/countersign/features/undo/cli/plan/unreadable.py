@@ -1,4 +1,8 @@
-"""Skips the steps that might be wrong, because a server's error hides another step's object."""
+"""Skips the steps that might be wrong, because the API server failed to return another object.
+
+For example, if a custom resource cannot be read, nothing shows whether it was really deleted. So
+`undo` does not restore the objects that it owned either.
+"""
 
 from collections.abc import Mapping, Sequence
 
@@ -10,12 +14,14 @@ from countersign.features.undo.history.entry import ObjectLocation
 
 
 def skip_dependents_of_failed_reads(steps: Sequence[UndoStep]) -> list[UndoStep]:
-    """These steps depend on an object that cannot be read:
+    """Returns the steps, and skips each write that depends on an unreadable object:
 
-    1. Those of a Helm release of which it is a revision, since that may have been installed again.
-       Likewise those of an upgrade of which it may be a part, which is reverted only as a whole.
-    2. The replacement of a PVC that it may use.
-    3. Those for what was deleted with it or with those, since that deletion may have been denied.
+    1. If the object is a Helm revision, all steps of its release, which may have been reinstalled.
+       If it may be part of a Helm upgrade, likewise, because an upgrade is reverted only as a
+       whole.
+    2. If the object is a workload, the replacement of any PVC in its namespace, which it may use.
+    3. The steps for what was deleted with the object, or with an object from 1 or 2, because that
+       deletion may have been denied.
     """
     unread = [step for step in steps if step.has_read_failed]
     if not unread:
@@ -44,7 +50,7 @@ def skip_dependents_of_failed_reads(steps: Sequence[UndoStep]) -> list[UndoStep]
 def _find_effects(
     steps: Sequence[UndoStep], causes: Mapping[ObjectLocation, ObjectLocation]
 ) -> dict[ObjectLocation, ObjectLocation]:
-    """Gives what was deleted with an object that object's cause."""
+    """Maps what was deleted with an affected object to the same unreadable object as that one."""
     cascades = Cascades(change.entry for step in steps for change in step.changes)
     effects = {}
     for deletion in cascades.deletions.values():

@@ -4,6 +4,9 @@ Several objects may have had one name, and a step restores only one of them. It 
 object that the selected changes both created and deleted. If such a copy holds something that would
 be lost, its changes are taken out of the step. So they are never marked as undone, and `undo` names
 the copy, with the command that restores it.
+
+For example, an agent creates a ConfigMap, Bob edits it, and the agent deletes it. Undoing the
+agent's changes leaves it deleted, although its copy holds Bob's work.
 """
 
 from collections.abc import Sequence
@@ -20,9 +23,10 @@ from countersign.kube.document import JsonObject, get_mapping, get_string
 def find_unrestored_copies(
     changes: Sequence[RecordedChange], *, created: bool
 ) -> list[RecordedChange]:
-    """`changes` are the stored changes of one name, the oldest first, including undone ones.
+    """Returns the deletions whose copies the step does not restore, and the user may still want.
 
-    With `created`, the user wants the objects gone that the changes created.
+    `changes` are the stored changes of one name, the oldest first, including undone ones. With
+    `created` (the flag `--created`), the user does not want the objects that the changes created.
     """
     by_uid: dict[str, list[RecordedChange]] = {}
     for change in changes:
@@ -66,6 +70,7 @@ def _is_scratch(changes: Sequence[RecordedChange], *, created: bool) -> bool:
 
 
 def _is_restorable_by_name(deletion: RecordedChange) -> bool:
+    """Whether `undo` should offer a command that restores this copy by the name of its entry."""
     place = deletion.entry.place
     if would_creation_start_backup_or_job(place) or place.qualified_resource == "namespaces":
         return False

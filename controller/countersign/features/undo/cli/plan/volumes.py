@@ -1,4 +1,9 @@
-"""Decides which PVCs return, and whether each can get its old volume."""
+"""Decides which deleted PVCs are restored, and whether each can get its old volume.
+
+A PVC gets its data back only if it is bound to its old PersistentVolume, which a deletion record
+must retain. If a newer PVC has the name, `--replace` deletes it and the workloads that use it. The
+functions at the end check that this deletes no other PVC.
+"""
 
 from collections.abc import Iterator, Mapping, Sequence
 from datetime import datetime, timedelta
@@ -31,10 +36,10 @@ _CLOCK_SKEW: Final = timedelta(seconds=2)
 def find_retaining_record(
     records: Sequence[DeletionRecord], claim: UndoStep
 ) -> DeletionRecord | None:
-    """The newest record that retains the PVC's old volume.
+    """Returns the newest record that retains the PVC's old volume, or None if none does.
 
-    Several may list the same PVC, as when two custom resources have mounted it. Then it is the one
-    that is being undone, because freeing a volume through another would count as undoing that too.
+    Several may list the same PVC, as when two custom resources have mounted it. The record that is
+    being undone then wins, since freeing a volume through another would count as undoing that too.
     """
     wanted = (get_volume_name(claim.wanted), claim.place.namespaced_name)
     by_claim_uid: dict[str, list[DeletionRecord]] = {}
@@ -92,7 +97,7 @@ def plan_binding(
 def find_claims_deleted_with(
     steps: Sequence[UndoStep], records: Sequence[DeletionRecord], volumes: Mapping[str, JsonObject]
 ) -> list[RecordedChange]:
-    """The retained PVCs that belonged to the steps' objects when these were deleted.
+    """Returns the retained PVCs that belonged to the steps' objects when these were deleted.
 
     A disk that an object had dropped earlier is outdated, and its operator might prefer it.
     """
@@ -108,7 +113,7 @@ def find_claims_deleted_with(
 def find_claims_mounted_by(
     steps: Sequence[UndoStep], records: Sequence[DeletionRecord], volumes: Mapping[str, JsonObject]
 ) -> list[RecordedChange]:
-    """The retained PVCs without which restored pods would not start, or would start empty."""
+    """Returns the retained PVCs without which restored pods would start empty, or not at all."""
     restored = [each.wanted for each in steps if each.action is UndoAction.RESTORE]
     found = {}
     for _, claim, _ in _list_released_claims(steps, records, volumes):
@@ -120,7 +125,7 @@ def find_claims_mounted_by(
 def _list_released_claims(
     steps: Sequence[UndoStep], records: Sequence[DeletionRecord], volumes: Mapping[str, JsonObject]
 ) -> Iterator[tuple[DeletionRecord, RecordedChange, JsonObject]]:
-    """Yields those that have no step, the oldest first, each with its record and its volume."""
+    """Yields the retained PVCs that have an unbound volume and no step yet, the oldest first."""
     planned = {each.place for each in steps}
     for record in reversed(records):
         for claim in record.unpack_claims():
@@ -130,6 +135,7 @@ def _list_released_claims(
 
 
 def _may_belong_to(step: UndoStep, claim: RecordedChange, record: DeletionRecord) -> bool:
+    """Whether the PVC was owned or perhaps used by the step's object, or was own work inside it."""
     if step.place.qualified_resource == "namespaces":
         return record.kind is RecordKind.OWN_WORK and record.namespaces == [step.place.name]
     is_owner = step.deletions[0].entry.uid in get_owner_uids(claim.body["object"])
@@ -143,7 +149,7 @@ def _was_in_use_at(volume: JsonObject, time: datetime) -> bool:
 
 
 def list_replaced_with_claims(steps: Sequence[UndoStep]) -> list[UndoStep]:
-    """The workloads that use the PVCs which `--replace` replaces, and then those PVCs."""
+    """Returns the workloads that use the PVCs which `--replace` replaces, and then those PVCs."""
     claims = [step for step in steps if step.is_claim and step.action is UndoAction.REPLACE]
     users = [
         step
@@ -159,6 +165,7 @@ def list_replaced_with_claims(steps: Sequence[UndoStep]) -> list[UndoStep]:
 def refuse_replacements_that_lose_claims(
     cluster: KubectlClient, steps: Sequence[UndoStep]
 ) -> list[UndoStep]:
+    """Skips all replacements of PVCs and their workloads, if one could delete another PVC."""
     group = list_replaced_with_claims(steps)
     danger = find_claims_lost_by_replacing(cluster, group)
     if danger is None:
@@ -171,9 +178,9 @@ def refuse_replacements_that_lose_claims(
 def find_claims_lost_by_replacing(
     cluster: KubectlClient, group: Sequence[UndoStep]
 ) -> tuple[UndoStep, StepNote] | None:
-    """Returns a step whose live object would take along a PVC that the group does not replace.
+    """Returns the first workload in `group` whose deletion may delete a PVC outside the group.
 
-    The volumes of those that it replaces are retained first.
+    The group's own PVCs are safe, because their volumes are retained before they are replaced.
     """
     retained = [get_uid(step.live) for step in group if step.is_claim]
     for step in group:
@@ -195,6 +202,6 @@ def find_claims_lost_by_replacing(
                 lost.append(place.namespaced_name)
         if lost:
             return step, StepCause.LOSES_CLAIMS.of(lost)
-        if get_uid(step.live) in owners:  # It owns them through other objects.
+        if get_uid(step.live) in owners:  # The workload owns PVCs through other objects.
             return step, StepCause.OWNS_CLAIMS.of()
     return None
