@@ -9,7 +9,7 @@ from collections.abc import Callable
 from datetime import timedelta
 from typing import Final, NamedTuple
 
-from countersign.features.undo.cli.plan.notes import StepCause, StepNote
+from countersign.features.undo.cli.plan.notes import NoteReason, StepNote
 from countersign.features.undo.cli.plan.step import UndoStep
 from countersign.features.undo.history.entry import ObjectLocation
 from countersign.kube.document import JsonObject, get_list, get_mapping, get_string
@@ -61,13 +61,13 @@ def _check_external_secret(step: UndoStep, find: FindObject) -> StepNote | None:
     name = get_string(target, "name") or step.place.name
     place = ObjectLocation("", "v1", "secrets", step.place.namespace, name)
     if _rotates(step.wanted):
-        return StepCause.ROTATES_PASSWORD.of(place)
+        return NoteReason.ROTATES_PASSWORD.of(place)
     secret = find(place)
     if secret is None:
-        return StepCause.PASSWORD_LOST.of(place)
+        return NoteReason.PASSWORD_LOST.of(place)
     if target.get("immutable") or secret.get("immutable"):
         return None
-    return StepCause.GENERATES_PASSWORD.of(place)
+    return NoteReason.GENERATES_PASSWORD.of(place)
 
 
 def _has_generator(external_secret: JsonObject) -> bool:
@@ -101,7 +101,7 @@ def _check_push_secret(step: UndoStep, _: FindObject) -> StepNote | None:
     generator = get_mapping(step.wanted, "spec", "selector", "generatorRef")
     if not generator or get_string(step.wanted, "spec", "updatePolicy") == "IfNotExists":
         return None
-    return StepCause.PUSHES_PASSWORD.of([step.place.display_name])
+    return NoteReason.PUSHES_PASSWORD.of([step.place.display_name])
 
 
 def _check_rollout(step: UndoStep, _: FindObject) -> StepNote | None:
@@ -110,8 +110,8 @@ def _check_rollout(step: UndoStep, _: FindObject) -> StepNote | None:
     images = _list_images(step.wanted)
     is_complete = status.get("stableRS") in (None, status.get("currentPodHash"))
     if status.get("abort"):
-        return StepCause.PROMOTES_ABORTED.of([step.place.display_name], images)
-    return None if is_complete else StepCause.PROMOTES_UNFINISHED.of(images)
+        return NoteReason.PROMOTES_ABORTED.of([step.place.display_name], images)
+    return None if is_complete else NoteReason.PROMOTES_UNFINISHED.of(images)
 
 
 def _list_images(rollout: JsonObject) -> list[str]:

@@ -27,7 +27,7 @@ from countersign.features.undo.history.kinds import CLAIMS
 from countersign.kube.errors import CountersignError
 
 
-def gather_selection(context: Context, wanted: HistoryFilter) -> Selection:
+def gather_selection(context: Context, history_filter: HistoryFilter) -> Selection:
     """Returns a selection whose deletions are complete, with a history that has all their entries.
 
     1. Find out what the arguments mean.
@@ -38,20 +38,20 @@ def gather_selection(context: Context, wanted: HistoryFilter) -> Selection:
     # 1.
     may_ask = not context.options.yes
     choose = partial(choose_disk, terminal, command="undo", now=context.now, may_ask=may_ask)
-    selection = select(context, wanted, choose)
+    selection = select(context, history_filter, choose)
     for note in selection.notes:
         terminal.print_line(note)
     # 2.
     selection = _wait_for_records(context, selection)
     # 3.
-    selection = add_causes(context, wanted, selection)
+    selection = add_causes(context, history_filter, selection)
     for warning in filter(
-        None, [*selection.warnings, explain_unselected_deletions(wanted, selection)]
+        None, [*selection.warnings, explain_unselected_deletions(history_filter, selection)]
     ):
         terminal.print_line(style_yellow(warning))
     if selection.causes:
         selection = _wait_for_cascades(context, selection)
-    return selection._replace(names=frozenset(wanted.names))
+    return selection._replace(names=frozenset(history_filter.names))
 
 
 def _wait_for_records(context: Context, selection: Selection) -> Selection:
@@ -94,13 +94,13 @@ def _wait_for_cascades(context: Context, selection: Selection) -> Selection:
     scope = build_scope_of_effects(cause.place.effective_namespace for cause in selection.causes)
     history = context.reader.refresh(selection.history, scope)
     cascades = read_cascades(context.reader, history, scope)
-    holders = [
+    claims_and_namespaces = [
         entry
         for entry in cascades.expand(selection.causes)
         if entry.place.qualified_resource in (CLAIMS, "namespaces")
         and entry.place not in unfinished
     ]
-    gone = select_executed_entries(cluster, holders)
+    gone = select_executed_entries(cluster, claims_and_namespaces)
     wait_for_volume_records(context, gone)
     return selection._replace(
         history=history,

@@ -12,7 +12,7 @@ from typing import Final
 from countersign.api.advance_retention import read_advance_retention
 from countersign.features.undo.cli.context import Context
 from countersign.features.undo.cli.dialog import WaitTimeoutError, wait_until
-from countersign.features.undo.cli.plan.notes import StepCause
+from countersign.features.undo.cli.plan.notes import NoteReason
 from countersign.features.undo.cli.plan.planner import Plan
 from countersign.features.undo.cli.read.blockers import (
     explain_awaited_pods,
@@ -55,7 +55,7 @@ class DeletionStuckError(CountersignError):
         self.held = held
 
     def __str__(self) -> str:
-        if all(found.is_doomed for found in self.held):
+        if all(held.is_doomed for held in self.held):
             return "Its namespace is still terminating."
         return "It is part of a deletion that finalizers hold."
 
@@ -112,14 +112,16 @@ def wait_for_blockers(context: Context, plan: Plan) -> bool:
     places = {held.place for held in plan.blockers.held if held.unreadable is None}
     if not places:
         return False
-    places.update(step.place for step in plan.steps if StepCause.AWAITS_FINALIZERS in step.causes)
+    places.update(
+        step.place for step in plan.steps if NoteReason.AWAITS_FINALIZERS in step.note_reasons
+    )
     doomed = {held.place for held in plan.blockers.held if held.is_doomed}
 
     def list_remains() -> list[JsonObject]:
         live = select_present(read_live_objects(cluster, places))
-        homes = {place.namespace for place in doomed & live.keys()}
-        found = [*live.values(), *get_existing_objects(cluster, "namespaces", homes)]
-        return list(filter(is_terminating, found))
+        namespaces = {place.namespace for place in doomed & live.keys()}
+        documents = [*live.values(), *get_existing_objects(cluster, "namespaces", namespaces)]
+        return list(filter(is_terminating, documents))
 
     try:
         _wait_for_deletion(context, list_remains)
@@ -133,7 +135,7 @@ def wait_for_blockers(context: Context, plan: Plan) -> bool:
 def wait_for_record(context: Context, record: DeletionRecord) -> None:
     """Waits until the record's target, namespaces and PVCs have finished terminating."""
     cluster = context.cluster
-    places = [each.entry.place for each in record.unpack_claims()]
+    places = [claim.entry.place for claim in record.unpack_claims()]
     if record.target.qualified_resource == CLAIMS and record.kind is not RecordKind.RELEASED:
         for place, claim in select_present(read_live_objects(cluster, places)).items():
             if is_terminating(claim) and (pods := list_blocking_pods(cluster, place)):
@@ -147,12 +149,12 @@ def wait_for_record(context: Context, record: DeletionRecord) -> None:
                 )
 
     def list_remains() -> list[JsonObject]:
-        found = read_targets(cluster, [record])
-        found += get_existing_objects(cluster, "namespaces", record.namespaces)
-        found += select_present(read_live_objects(cluster, places)).values()
+        existing = read_targets(cluster, [record])
+        existing += get_existing_objects(cluster, "namespaces", record.namespaces)
+        existing += select_present(read_live_objects(cluster, places)).values()
         # The garbage collector is about to delete a PVC whose owner is gone.
-        gone = {record.target_uid} - set(map(get_uid, found))
-        return [each for each in found if is_terminating(each) or gone & get_owner_uids(each)]
+        gone = {record.target_uid} - set(map(get_uid, existing))
+        return [live for live in existing if is_terminating(live) or gone & get_owner_uids(live)]
 
     _wait_for_deletion(context, list_remains, f"the deletion of {record.target_description}")
 
@@ -164,32 +166,32 @@ def wait_for_entries(
 
     Returns the objects that may still be terminating, or whose namespace may, each with the reason.
     """
-    remains = {entry.uid for entry in entries}
+    awaited_uids = {entry.uid for entry in entries}
     errors: dict[str, str] = {}
 
     def list_remains() -> list[JsonObject]:
-        awaited = [entry for entry in entries if entry.uid in remains]
+        awaited = [entry for entry in entries if entry.uid in awaited_uids]
         live = try_reading_live_objects(context.cluster, (entry.place for entry in awaited))
         for entry in awaited:
-            found = live[entry.place]
-            if is_server_error(found):
-                errors[entry.uid] = f"it cannot be read: {found.error}"
+            presence = live[entry.place]
+            if is_server_error(presence):
+                errors[entry.uid] = f"it cannot be read: {presence.error}"
         terminating = filter(is_terminating, select_present(live).values())
-        ending = [document for document in terminating if get_uid(document) in remains]
-        remains.intersection_update(map(get_uid, ending))
+        ending = [document for document in terminating if get_uid(document) in awaited_uids]
+        awaited_uids.intersection_update(map(get_uid, ending))
         return ending
 
     try:
         _wait_for_deletion(context, list_remains)
     except CountersignError as error:
-        errors |= dict.fromkeys(remains, str(error))
+        errors |= dict.fromkeys(awaited_uids, str(error))
     if not errors:
         return {}
     scope = build_scope(entry.place.effective_namespace for entry in entries)
     unfinished = {}
     for entry in (*entries, *history.list_entries(scope)):
-        if why := errors.get(entry.uid) or errors.get(entry.namespace_uid):
-            unfinished[entry.place] = why
+        if reason := errors.get(entry.uid) or errors.get(entry.namespace_uid):
+            unfinished[entry.place] = reason
     return unfinished
 
 

@@ -18,7 +18,7 @@ from typing import Final, Protocol
 from countersign.api.deletion_triggers import DELETION_TRIGGERS
 from countersign.features.undo.cli.add_ons import find_add_ons
 from countersign.features.undo.cli.plan.compare import RESTARTED_AT, name_fields
-from countersign.features.undo.cli.plan.notes import StepCause, StepNote
+from countersign.features.undo.cli.plan.notes import NoteReason, StepNote
 from countersign.features.undo.cli.plan.question_values import describe_fields
 from countersign.features.undo.cli.plan.rewind import is_bookkeeping
 from countersign.features.undo.cli.plan.step import RECREATIONS, UndoAction, UndoStep
@@ -75,12 +75,12 @@ def spare_owners_of_data(
     cluster: Ownership, steps: Sequence[UndoStep], exempt: Collection[str]
 ) -> list[UndoStep]:
     """Skips each deletion that would, or might, also delete an object that stands for data."""
-    doomed = [step for step in steps if step.action is UndoAction.DELETE]
+    removals = [step for step in steps if step.action is UndoAction.DELETE]
     # Only the dependents of custom resources are searched. The search lists every kind, and
     # reverting a Helm upgrade of built-in kinds must not depend on that.
-    custom = [step for step in doomed if is_custom_resource_group(step.place.group)]
+    custom = [step for step in removals if is_custom_resource_group(step.place.group)]
     dangers = _find_owners_of_data(cluster, custom, exempt) if custom else {}
-    for step in doomed:
+    for step in removals:
         if danger := _explain_danger_to_claims(cluster, step):
             dangers[step.place] = danger
     return [
@@ -95,19 +95,19 @@ def _find_owners_of_data(
     try:
         owned = cluster.read_dependents([step.live for step in steps])
     except CountersignError as error:
-        return {step.place: StepCause.MAY_OWN_DATA.of(str(error)) for step in steps}
+        return {step.place: NoteReason.MAY_OWN_DATA.of(str(error)) for step in steps}
     data = [owned[place] for place in owned if stands_for_data(place, owned[place], exempt)]
     owners = trace_owners(data, {get_uid(document): document for document in owned.values()})
-    return {step.place: StepCause.OWNS_DATA.of() for step in steps if get_uid(step.live) in owners}
+    return {step.place: NoteReason.OWNS_DATA.of() for step in steps if get_uid(step.live) in owners}
 
 
 def _explain_danger_to_claims(cluster: Ownership, step: UndoStep) -> StepNote | None:
     """Returns a note if deleting the live object would or might delete a PVC, and else None."""
     owners = cluster.find_owners_of_claims(step.place.namespace)
     if owners is None:
-        return StepCause.MAY_OWN_CLAIMS.of()
+        return NoteReason.MAY_OWN_CLAIMS.of()
     if deletes_its_claims(step.live) or get_uid(step.live) in owners:
-        return StepCause.OWNS_CLAIMS.of()
+        return NoteReason.OWNS_CLAIMS.of()
     return None
 
 
@@ -154,15 +154,15 @@ def add_questions(
             if not fields:
                 return step
             if not has_data(step, latest):
-                is_open = cluster is None and is_custom_resource_group(step.place.group)
-                return step._replace(may_get_question=is_open)
+                is_undecided = cluster is None and is_custom_resource_group(step.place.group)
+                return step._replace(may_get_question=is_undecided)
             values = describe_fields(step, latest, fields)
         except MALFORMED_DATA_ERRORS:
-            return step.skip(StepCause.MALFORMED.of())
+            return step.skip(NoteReason.MALFORMED.of())
         names = name_fields(fields)
-        question = StepCause.MAY_LOSE_DATA.of(names)
+        question = NoteReason.MAY_LOSE_DATA.of(names)
         if deletion:
-            question = StepCause.OLDER_THAN_DELETED.of([deletion.entry.name], names)
+            question = NoteReason.OLDER_THAN_DELETED.of([deletion.entry.name], names)
         return step._replace(question=question, question_values=values)
 
     return list(map(add_question, steps))

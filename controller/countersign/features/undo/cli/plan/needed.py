@@ -12,7 +12,7 @@ from countersign.features.undo.cli.plan.draft import Draft, plan_if_missing, pla
 from countersign.features.undo.cli.plan.helm import rewind_uninstalled_revisions
 from countersign.features.undo.cli.plan.needed_copies import NeededCopies
 from countersign.features.undo.cli.plan.needs import Need
-from countersign.features.undo.cli.plan.notes import StepCause, StepNote
+from countersign.features.undo.cli.plan.notes import NoteReason, StepNote
 from countersign.features.undo.cli.plan.step import UndoAction, UndoStep
 from countersign.features.undo.cli.plan.volumes import (
     find_claims_deleted_with,
@@ -60,15 +60,15 @@ def add_needed_copies(context: Context, draft: Draft) -> Draft:
         needed=draft.needed | places,
     )
     is_excepted = context.options.is_excepted
-    wanted = [
+    needs = [
         need
         for need in (*lacking, *_select_restored(draft, unmet.present))
         if need.place.effective_namespace  # outside.py adds the cluster-scoped ones.
         and not (is_excepted(need.place) or is_excepted(need.needed_by))
     ]
-    if not wanted:
+    if not needs:
         return draft
-    return _add_deleted_nearby(context, draft, wanted)
+    return _add_deleted_nearby(context, draft, needs)
 
 
 def _select_restored(draft: Draft, needs: Sequence[Need]) -> list[Need]:
@@ -106,8 +106,8 @@ def _add_deleted_nearby(context: Context, draft: Draft, needs: Sequence[Need]) -
     steps = list(draft.steps)
     for step in plan_steps(context, rewind_uninstalled_revisions(changes)):
         if step.has_read_failed or _is_missing_or_back(step):
-            reason = notes[step.place]
-            steps.append(step._replace(notes=[reason, *step.notes]))
+            note = notes[step.place]
+            steps.append(step._replace(notes=[note, *step.notes]))
     return draft._replace(history=history, steps=steps)
 
 
@@ -117,8 +117,8 @@ def _find_deletions_of_needs(
     """Returns the deletions to undo, each with the first need that its object meets."""
     deletions: dict[HistoryEntry, Need] = {}
     for need in needs:
-        user = planned[need.needed_by]
-        times = [change.entry.at for change in user.deletions or user.changes]
+        step = planned[need.needed_by]
+        times = [change.entry.at for change in step.deletions or step.changes]
         is_in_same_namespace = need.place.effective_namespace == need.needed_by.effective_namespace
         for entry in copies.find_deleted_near(need, times):
             # A tenant can name any object as an owner, or in a manifest. So an object in another
@@ -135,9 +135,9 @@ def _build_notes(
     notes = {}
     for cause in causes:
         for entry in cascades.expand([cause]):
-            notes[entry.place] = StepCause.WENT_WITH.of(cause.place)
+            notes[entry.place] = NoteReason.WENT_WITH.of(cause.place)
     for cause, need in causes.items():
-        notes[cause.place] = StepCause.NEEDED.of(need.needed_by, cause.username)
+        notes[cause.place] = NoteReason.NEEDED.of(need.needed_by, cause.username)
     return notes
 
 

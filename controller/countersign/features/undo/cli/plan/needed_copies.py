@@ -32,11 +32,11 @@ class NeededCopies:
         self.scope = build_scope(need.place.effective_namespace for need in needs)
         self.cascades = read_cascades(context.reader, history, self.scope)
         self._by_object: defaultdict[str, list[HistoryEntry]] = defaultdict(list)
-        self._slices: list[HistoryEntry] = []
+        self._unindexed_slices: list[HistoryEntry] = []
         for entry in self.cascades.deletions.values():
             self._by_object[entry.place.key].append(entry)
             if entry.place.qualified_resource == SLICES.qualified_resource:
-                self._slices.append(entry)
+                self._unindexed_slices.append(entry)
 
     def find_latest(self, need: Need) -> HistoryEntry | None:
         """Returns the needed object's latest deletion that has a copy, or None if none has."""
@@ -75,8 +75,8 @@ class NeededCopies:
 
         Only an entry's body names the Service, so the bodies are loaded when a need asks for them.
         """
-        for change in self._reader.load_bodies(self._history, self._slices):
+        for change in self._reader.load_bodies(self._history, self._unindexed_slices):
             service = get_sliced_service(get_mapping(change.body, "object"))
             endpoints = change.entry.place._replace(group="", resource="endpoints", name=service)
             self._by_object[endpoints.key].append(change.entry)
-        self._slices = []
+        self._unindexed_slices = []

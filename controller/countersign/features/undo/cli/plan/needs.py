@@ -75,9 +75,15 @@ class Kinds(Protocol):
     def knows_plural(self, place: ObjectLocation) -> bool: ...
 
 
-_Found = Iterator[tuple[ObjectLocation, bool]]
-"""Each needed object, and whether it is required."""
-_Rule = Callable[[ObjectLocation, JsonObject, Kinds], _Found]
+class _Target(NamedTuple):
+    """A needed object, as a rule names it."""
+
+    place: ObjectLocation
+    is_required: bool
+
+
+_Targets = Iterator[_Target]
+_Rule = Callable[[ObjectLocation, JsonObject, Kinds], _Targets]
 
 _JOBS: Final = "jobs.batch"
 _WORKLOADS: Final = (
@@ -121,37 +127,38 @@ _DEFINITIONS: Final = ObjectLocation(
 )
 
 
-def _list_needs_of_pods(place: ObjectLocation, workload: JsonObject, kinds: Kinds) -> _Found:
+def _list_needs_of_pods(place: ObjectLocation, workload: JsonObject, kinds: Kinds) -> _Targets:
     if place.qualified_resource not in _WORKLOADS:
         return
     pod = get_pod_spec(workload)
     starts_pods = place.qualified_resource != _JOBS  # A Job is restored as suspended.
-    placeholders = list(map(get_name, get_list(workload, "spec", "volumeClaimTemplates")))
-    for resource, name in _list_pod_references(pod, placeholders):
-        if (resource, name) not in _IN_EVERY_NAMESPACE:
-            yield _locate_beside(place, resource, name), starts_pods
+    claim_templates = list(map(get_name, get_list(workload, "spec", "volumeClaimTemplates")))
+    for needed in _list_pod_references(place, pod, claim_templates):
+        if (needed.resource, needed.name) not in _IN_EVERY_NAMESPACE:
+            yield _Target(needed, is_required=starts_pods)
     for field, kind in _CLASSES.items():
-        yield kind._replace(name=get_string(pod, field)), starts_pods
+        yield _Target(kind._replace(name=get_string(pod, field)), is_required=starts_pods)
     for claim in get_list(pod, "resourceClaims"):
         for field, kind_name in _RESOURCE_CLAIMS.items():
             if name := get_string(claim, field):
-                yield (
-                    kinds.locate("resource.k8s.io/v1", kind_name, place.namespace, name),
-                    starts_pods,
-                )
+                needed = kinds.locate("resource.k8s.io/v1", kind_name, place.namespace, name)
+                yield _Target(needed, is_required=starts_pods)
     for secret in get_list(pod, "imagePullSecrets"):  # The node may have credentials of its own.
-        yield _locate_beside(place, "secrets", get_string(secret, "name")), False
+        needed = _locate_beside(place, "secrets", get_string(secret, "name"))
+        yield _Target(needed, is_required=False)
 
 
-def _list_pod_references(pod: JsonObject, placeholders: Sequence[str]) -> Iterator[tuple[str, str]]:
-    """Yields the resource and the name of each object without which the pod does not start.
+def _list_pod_references(
+    place: ObjectLocation, pod: JsonObject, claim_templates: Sequence[str]
+) -> Iterator[ObjectLocation]:
+    """Yields each object without which a pod of the workload at `place` does not start.
 
-    `placeholders` are a StatefulSet's claim templates, which replace the volumes of the same names.
+    A StatefulSet replaces the volumes that have the names of its `claim_templates`.
     """
-    yield "serviceaccounts", get_string(pod, "serviceAccountName")
+    yield _locate_beside(place, "serviceaccounts", get_string(pod, "serviceAccountName"))
     volumes = []
     for volume in get_list(pod, "volumes"):
-        if get_string(volume, "name") not in placeholders:
+        if get_string(volume, "name") not in claim_templates:
             volumes += [volume, *get_list(volume, "projected", "sources")]
     variables = []
     for container in (*get_list(pod, "initContainers"), *get_list(pod, "containers")):
@@ -161,23 +168,21 @@ def _list_pod_references(pod: JsonObject, placeholders: Sequence[str]) -> Iterat
             for path, field, resource in references:
                 reference = get_mapping(source, *path)
                 if reference and not reference.get("optional"):
-                    yield resource, get_string(reference, field)
+                    yield _locate_beside(place, resource, get_string(reference, field))
 
 
-def _list_owners(place: ObjectLocation, document: JsonObject, kinds: Kinds) -> _Found:
+def _list_owners(place: ObjectLocation, document: JsonObject, kinds: Kinds) -> _Targets:
     for owner in get_list(document, "metadata", "ownerReferences"):
         yield _locate_owner(place, owner, kinds)
 
 
-def _locate_owner(
-    place: ObjectLocation, owner: JsonObject, kinds: Kinds
-) -> tuple[ObjectLocation, bool]:
+def _locate_owner(place: ObjectLocation, owner: JsonObject, kinds: Kinds) -> _Target:
     api_version = get_string(owner, "apiVersion")
     reference = Reference(api_version, get_string(owner, "kind"), "", get_string(owner, "name"))
     return _locate_reference(place, reference, kinds)
 
 
-def _list_objects_of_release(place: ObjectLocation, revision: JsonObject, kinds: Kinds) -> _Found:
+def _list_objects_of_release(place: ObjectLocation, revision: JsonObject, kinds: Kinds) -> _Targets:
     """Yields the objects in the manifest of a Helm revision, if that revision is deployed.
 
     The objects of any other revision may have been deleted on purpose, or may never have existed.
@@ -188,34 +193,35 @@ def _list_objects_of_release(place: ObjectLocation, revision: JsonObject, kinds:
             yield from locate_manifest(place, revision, kinds)
 
 
-def locate_manifest(place: ObjectLocation, revision: JsonObject, kinds: Kinds) -> _Found:
+def locate_manifest(place: ObjectLocation, revision: JsonObject, kinds: Kinds) -> _Targets:
     """Yields the objects in a Helm revision's manifest. Raises ReleaseTooLargeError."""
     for reference in list_manifest(place, revision):
         if reference != UNPARSED:
             yield _locate_reference(place, reference, kinds)
 
 
-def _list_definitions(place: ObjectLocation, document: JsonObject, kinds: Kinds) -> _Found:
+def _list_definitions(place: ObjectLocation, document: JsonObject, kinds: Kinds) -> _Targets:
     """Yields the CRDs of the object and its owners, unless the API server serves their kinds."""
-    for user, is_required in ((place, True), *_list_owners(place, document, kinds)):
-        if "." in user.group and kinds.knows_plural(user) and not kinds.serves(user):
-            yield _DEFINITIONS._replace(name=user.qualified_resource), is_required
+    itself = _Target(place, is_required=True)
+    for instance, is_required in (itself, *_list_owners(place, document, kinds)):
+        if "." in instance.group and kinds.knows_plural(instance) and not kinds.serves(instance):
+            yield _Target(_DEFINITIONS._replace(name=instance.qualified_resource), is_required)
 
 
-def _list_cluster_role(place: ObjectLocation, binding: JsonObject, _: Kinds) -> _Found:
+def _list_cluster_role(place: ObjectLocation, binding: JsonObject, _: Kinds) -> _Targets:
     """Yields a binding's ClusterRole as optional: charts also bind roles that a cluster lacks."""
     if place.group == RBAC and get_string(binding, "roleRef", "kind") == "ClusterRole":
         name = get_string(binding, "roleRef", "name")
-        yield ObjectLocation(RBAC, "v1", "clusterroles", "", name), False
+        yield _Target(ObjectLocation(RBAC, "v1", "clusterroles", "", name), is_required=False)
 
 
-def _list_endpoints(place: ObjectLocation, service: JsonObject, _: Kinds) -> _Found:
+def _list_endpoints(place: ObjectLocation, service: JsonObject, _: Kinds) -> _Targets:
     """Yields the Endpoints of a Service without a selector, which Kubernetes does not create."""
     if place.qualified_resource != "services" or get_mapping(service, "spec", "selector"):
         return
     # Some headless Services exist only to give a StatefulSet's pods a domain.
     if address := get_string(service, "spec", "clusterIP"):
-        yield place._replace(resource="endpoints"), address != "None"
+        yield _Target(place._replace(resource="endpoints"), is_required=address != "None")
 
 
 _RULES: Final[dict[Relation, _Rule]] = {
@@ -291,7 +297,7 @@ def _apply_rules(place: ObjectLocation, document: JsonObject, kinds: Kinds) -> l
     if not document:
         return []
     owners = get_list(document, "metadata", "ownerReferences")
-    uids = {_locate_owner(place, owner, kinds)[0]: get_string(owner, "uid") for owner in owners}
+    uids = {_locate_owner(place, owner, kinds).place: get_string(owner, "uid") for owner in owners}
     needs = []
     for relation, rule in _RULES.items():
         for needed, is_required in rule(place, document, kinds):
@@ -306,11 +312,10 @@ def _locate_beside(place: ObjectLocation, resource: str, name: str) -> ObjectLoc
     return ObjectLocation("", "v1", resource, place.namespace, name)
 
 
-def _locate_reference(
-    place: ObjectLocation, reference: Reference, kinds: Kinds
-) -> tuple[ObjectLocation, bool]:
+def _locate_reference(place: ObjectLocation, reference: Reference, kinds: Kinds) -> _Target:
     """Locates the referenced object. It is optional if it runs once or is short-lived, as a Job."""
     namespace = reference.namespace or place.namespace
     needed = kinds.locate(reference.api_version, reference.kind, namespace, reference.name)
     is_short_lived = needed.qualified_resource in RECREATED_BY_CONTROLLERS
-    return needed, not (is_short_lived or would_creation_start_backup_or_job(needed))
+    is_optional = is_short_lived or would_creation_start_backup_or_job(needed)
+    return _Target(needed, is_required=not is_optional)

@@ -24,7 +24,7 @@ from countersign.features.undo.cli.plan.losses import (
     drops_claims,
     stands_for_data,
 )
-from countersign.features.undo.cli.plan.notes import StepCause
+from countersign.features.undo.cli.plan.notes import NoteReason
 from countersign.features.undo.cli.plan.rewind import Rewind, Version, is_bookkeeping
 from countersign.features.undo.cli.plan.step import UndoAction, UndoStep
 from countersign.features.undo.cli.plan.unrestored import find_unrestored_copies
@@ -78,38 +78,38 @@ def plan_undo(
     """Plans one step for each object name, the most recently changed first."""
     steps = []
     groups = group_changes_by_object(changes)
-    for group in sorted(groups, key=lambda each: each[-1].entry.at, reverse=True):
+    for group in sorted(groups, key=lambda group: group[-1].entry.at, reverse=True):
         place = group[-1].entry.place
-        found = live[place]
-        if isinstance(found, Unreadable):
+        presence = live[place]
+        if isinstance(presence, Unreadable):
             selected = [change for change in group if change.selected]
-            if found.is_denied:  # What somebody else has undone must not fail this user's run.
+            if presence.is_denied:  # What somebody else has undone must not fail this user's run.
                 selected = [change for change in selected if not change.is_fully_undone]
             if selected:
-                steps.append(_plan_unreadable(place, selected, found, created=created))
+                steps.append(_plan_unreadable(place, selected, presence, created=created))
             continue
-        document = get_document(found)
+        document = get_document(presence)
         stored = select_changes_persisted_by_api_server(group, document)
         if selected := [change for change in stored if change.selected]:
             step = plan_undo_step(
                 selected, document, created=created, replace=replace, exempt=exempt
             )
             if step.action is UndoAction.NOTHING and _is_deleted_again(selected, document):
-                why = StepCause.GONE_AGAIN.of(_name_latest_copy(stored))
-                step = step.skip(why, action=UndoAction.STAYS)
+                note = NoteReason.GONE_AGAIN.of(_name_latest_copy(stored))
+                step = step.skip(note, action=UndoAction.STAYS)
             steps.append(step)
     return steps
 
 
 def _plan_unreadable(
-    place: ObjectLocation, changes: Sequence[RecordedChange], found: Unreadable, *, created: bool
+    place: ObjectLocation, changes: Sequence[RecordedChange], read: Unreadable, *, created: bool
 ) -> UndoStep:
     """Plans a step that fails, unless the unreadable object is new and would stay anyway."""
-    why = StepCause.UNREADABLE.of() if found.is_denied else StepCause.READ_FAILED.of(found.error)
-    step = UndoStep(UndoAction.STAYS, place, changes, {}, {}, [why], unreadable=found)
+    note = NoteReason.UNREADABLE.of() if read.is_denied else NoteReason.READ_FAILED.of(read.error)
+    step = UndoStep(UndoAction.STAYS, place, changes, {}, {}, [note], unreadable=read)
     operations = [change.entry.operation for change in changes]
     if created or operations[0] != CREATE or (step.has_read_failed and DELETE in operations):
-        return step.skip(why)
+        return step.skip(note)
     return step
 
 
@@ -123,25 +123,25 @@ def plan_undo_step(
 ) -> UndoStep:
     """Plans the step for one object. `changes` are its stored changes, the oldest first."""
     place = changes[-1].entry.place
-    pending = [each for each in changes if not each.is_fully_undone]
-    deletions = [each for each in changes if each.entry.operation == DELETE]
+    pending = [change for change in changes if not change.is_fully_undone]
+    deletions = [change for change in changes if change.entry.operation == DELETE]
     step = UndoStep(UndoAction.NOTHING, place, pending, {}, live, deletions=deletions)
     try:
         step = _set_aside(step, find_unrestored_copies(changes, created=created))
         step = _choose_action(step, exempt, created=created, replace=replace)
     except MALFORMED_DATA_ERRORS:
-        return step.skip(StepCause.MALFORMED.of())
+        return step.skip(NoteReason.MALFORMED.of())
     if step.action is not UndoAction.NOTHING:
         return step
     managers = get_list(live, "metadata", "managedFields")
-    if any(get_string(each, "manager") == UNDO_FIELD_MANAGER for each in managers):
+    if any(get_string(manager, "manager") == UNDO_FIELD_MANAGER for manager in managers):
         return step.take(UndoAction.FINISH)
-    if StepCause.COPY_LOST in step.causes:
+    if NoteReason.COPY_LOST in step.note_reasons:
         return step.take(UndoAction.CANNOT)
     if step.obstacles:
         return step.take(UndoAction.STAYS)
     if step.unrestored and not step.changes:
-        return step.take(UndoAction.STAYS, StepCause.COPY_NOT_RESTORED.of())
+        return step.take(UndoAction.STAYS, NoteReason.COPY_NOT_RESTORED.of())
     return step
 
 
@@ -185,7 +185,7 @@ def _choose_action(
 ) -> UndoStep:
     if any(change.entry.lost == NAME_TOO_LONG for change in step.changes):
         # The entry has only the start of the name, so the object may exist under its whole name.
-        return step.skip(StepCause.COPY_LOST.of(NAME_TOO_LONG), action=UndoAction.CANNOT)
+        return step.skip(NoteReason.COPY_LOST.of(NAME_TOO_LONG), action=UndoAction.CANNOT)
     rewind = Rewind(step.live)
     for change in reversed(step.changes):
         rewind.revert(change)
@@ -201,21 +201,21 @@ def _choose_action(
             step._replace(is_new_and_untouched=rewind.is_untouched), exempt, created=created
         )
     if step.live:
-        return plan_revert(_aim_at(step, rewind.current), replace=replace)
-    operations = [each.entry.operation for each in step.changes]
+        return plan_revert(_set_wanted(step, rewind.current), replace=replace)
+    operations = [change.entry.operation for change in step.changes]
     if operations[:1] == [UPDATE] and operations[-1] != DELETE:
-        return step.skip(StepCause.NOT_FOUND.of(), action=UndoAction.STAYS)
+        return step.skip(NoteReason.NOT_FOUND.of(), action=UndoAction.STAYS)
     return step
 
 
-def _aim_at(step: UndoStep, version: Version) -> UndoStep:
+def _set_wanted(step: UndoStep, version: Version) -> UndoStep:
     """Makes `version` the step's wanted object. What could not be reverted becomes an obstacle."""
     conflicts = version.list_conflicts()
     obstacles = []
     if conflicts:
-        obstacles.append(StepCause.CHANGED_SINCE.of(conflicts))
+        obstacles.append(NoteReason.CHANGED_SINCE.of(conflicts))
     if version.lost:
-        obstacles.append(StepCause.COPY_LOST.of(version.lost))
+        obstacles.append(NoteReason.COPY_LOST.of(version.lost))
     return step._replace(wanted=version.document, obstacles=obstacles, open_fields=conflicts)
 
 
@@ -223,28 +223,28 @@ def plan_revert(step: UndoStep, *, replace: bool = False) -> UndoStep:
     """Plans the update from `step.live` to `step.wanted`, unless it is unsafe or impossible."""
     fields = diff_fields(step.wanted, step.live, omit_new_values=True)
     # Reverting a rollout restart would restart the pods again.
-    if all(is_bookkeeping(each) or each["path"][-1] == RESTARTED_AT for each in fields):
+    if all(is_bookkeeping(field) or field["path"][-1] == RESTARTED_AT for field in fields):
         return step.take(UndoAction.NOTHING)
     names = name_fields(fields)
-    paths = [each["path"] for each in fields]
-    notes = [StepCause.FIELDS.of(names)]
+    paths = [field["path"] for field in fields]
+    notes = [NoteReason.FIELDS.of(names)]
     if could_revert_delete_data(step.wanted, step.live):
-        return step.skip(StepCause.MAY_DELETE_DATA.of(names))
+        return step.skip(NoteReason.MAY_DELETE_DATA.of(names))
     if step.live.get("immutable") is True and any(path[0] != "metadata" for path in paths):
         if replace:
             return step.take(UndoAction.REPLACE, *notes)
-        return step.skip(StepCause.IMMUTABLE.of())
+        return step.skip(NoteReason.IMMUTABLE.of())
     if step.is_claim and _REQUESTED_SIZE in paths:
-        return step.skip(StepCause.CANNOT_SHRINK.of())
+        return step.skip(NoteReason.CANNOT_SHRINK.of())
     if get_string(step.live, "spec", "type") == "LoadBalancer" and ["spec", "type"] in paths:
-        notes.append(StepCause.RELEASES_ADDRESS.of())
+        notes.append(NoteReason.RELEASES_ADDRESS.of())
     return step.take(UndoAction.REVERT, *notes)
 
 
 def changes_pod_security(namespace: UndoStep, workload: UndoStep) -> bool:
     """Whether the first step is meant to change the Pod Security level for the workload."""
     place = namespace.place
-    if (place.qualified_resource, place.name) != ("namespaces", workload.place.namespace):
+    if not place.is_namespace or place.name != workload.place.namespace:
         return False
     old = get_string(namespace.wanted, "metadata", "labels", _ENFORCED_LEVEL)
     current = get_string(namespace.live, "metadata", "labels", _ENFORCED_LEVEL)
@@ -258,34 +258,34 @@ def _plan_removal(step: UndoStep, exempt: Sequence[str], *, created: bool) -> Un
     changed it. If it stays although `created` asked to delete it, the reason is an obstacle.
     """
     if stands_for_data(step.place, step.live, exempt):
-        why = StepCause.NEW_WITH_DATA
+        reason = NoteReason.NEW_WITH_DATA
     elif not created:
-        why = StepCause.NEW
+        reason = NoteReason.NEW
     elif not step.is_new_and_untouched:
-        why = StepCause.NEW_AND_CHANGED
+        reason = NoteReason.NEW_AND_CHANGED
     else:
-        return step.take(UndoAction.DELETE, StepCause.DELETES_DEPENDENTS.of())
+        return step.take(UndoAction.DELETE, NoteReason.DELETES_DEPENDENTS.of())
     if created:
-        return step.skip(why.of(), action=UndoAction.STAYS)
-    return step.take(UndoAction.STAYS, why.of())
+        return step.skip(reason.of(), action=UndoAction.STAYS)
+    return step.take(UndoAction.STAYS, reason.of())
 
 
 def plan_recreation(step: UndoStep, rewind: Rewind, *, replace: bool = False) -> UndoStep:
     """Plans the step for an object that the selected changes deleted."""
-    step = _aim_at(step, rewind.earliest)
+    step = _set_wanted(step, rewind.earliest)
     if would_creation_start_backup_or_job(step.place):
         step = step._replace(obstacles=())
         if step.live:
             return step.take(UndoAction.NOTHING)
-        return step.take(UndoAction.STAYS, StepCause.WOULD_RUN_AGAIN.of())
+        return step.take(UndoAction.STAYS, NoteReason.WOULD_RUN_AGAIN.of())
     if not step.wanted:
         return step.take(UndoAction.CANNOT)
     if step.live and not is_terminating(step.live):
         return _plan_replacement(step, rewind, replace=replace)
     if keys := list_time_to_live_keys(step.place, step.wanted):
-        return step.take(UndoAction.RESTORE, StepCause.WITHOUT_TIME_TO_LIVE.of(keys))
+        return step.take(UndoAction.RESTORE, NoteReason.WITHOUT_TIME_TO_LIVE.of(keys))
     if step.place.qualified_resource == "jobs.batch":
-        return step.take(UndoAction.RESTORE, StepCause.SUSPENDED.of())
+        return step.take(UndoAction.RESTORE, NoteReason.SUSPENDED.of())
     return step.take(UndoAction.RESTORE)
 
 
@@ -296,7 +296,7 @@ def _plan_replacement(step: UndoStep, rewind: Rewind, *, replace: bool) -> UndoS
     that is allowed and deletes no PVC. If it is not allowed, the step reports a name conflict.
     """
     differences = name_fields(compare_with_recreated(step.place, step.wanted, step.live))
-    if not differences or step.place.qualified_resource == "namespaces":
+    if not differences or step.place.is_namespace:
         return step.take(UndoAction.NOTHING)
     if step.is_claim and not get_volume_name(step.wanted):  # The deleted PVC had no data.
         return step.take(UndoAction.NOTHING)
@@ -305,16 +305,16 @@ def _plan_replacement(step: UndoStep, rewind: Rewind, *, replace: bool) -> UndoS
     if is_derived and not (rewind.is_new or replace):
         return step.take(UndoAction.NOTHING)
     if _is_later_run_of_hook(step) and not replace:
-        return step.take(UndoAction.STAYS, StepCause.HOOK_RAN_AGAIN.of())
+        return step.take(UndoAction.STAYS, NoteReason.HOOK_RAN_AGAIN.of())
     if not _may_replace(step, rewind, replace=replace):
-        cause = StepCause.NAME_TAKEN if step.place.namespace else StepCause.CLUSTER_NAME_TAKEN
-        obstacles = [cause.of(differences)]
-        if step.place.qualified_resource == "secrets" and get_owner_uids(step.live):
-            obstacles.append(StepCause.NEWER_HAS_CONTROLLER.of())
+        reason = NoteReason.NAME_TAKEN if step.place.namespace else NoteReason.CLUSTER_NAME_TAKEN
+        obstacles = [reason.of(differences)]
+        if step.place.is_secret and get_owner_uids(step.live):
+            obstacles.append(NoteReason.NEWER_HAS_CONTROLLER.of())
         return step.skip(*obstacles, action=UndoAction.DIFFERS)
     if drops_claims(step.wanted, step.live):
-        return step.skip(StepCause.MAY_DELETE_DATA.of(differences))
-    return step.take(UndoAction.REPLACE, StepCause.FIELDS.of(differences))
+        return step.skip(NoteReason.MAY_DELETE_DATA.of(differences))
+    return step.take(UndoAction.REPLACE, NoteReason.FIELDS.of(differences))
 
 
 def _is_later_run_of_hook(step: UndoStep) -> bool:

@@ -90,7 +90,7 @@ def _select_remaining_pods(
             workloads.add((get_string(step.live, "kind"), step.place.name))
     remaining = []
     for pod in pods:
-        is_going = is_terminating(pod) or identify_workload(pod) in workloads
-        if get_string(pod, "spec", "nodeName") and not is_going:
+        is_stopping = is_terminating(pod) or identify_workload(pod) in workloads
+        if get_string(pod, "spec", "nodeName") and not is_stopping:
             remaining.append(pod)
     return remaining

@@ -18,7 +18,7 @@ from countersign.features.undo.cli.plan.belonging import (
 )
 from countersign.features.undo.cli.plan.draft import Draft, plan_steps
 from countersign.features.undo.cli.plan.needs import get_resulting_object, is_disk_alone
-from countersign.features.undo.cli.plan.notes import StepCause
+from countersign.features.undo.cli.plan.notes import NoteReason
 from countersign.features.undo.cli.plan.step import UndoAction, UndoStep
 from countersign.features.undo.cli.read.cascades import (
     list_cluster_deletions_near,
@@ -93,7 +93,7 @@ def add_contents_of_cluster_objects(context: Context, draft: Draft) -> Draft:
     notes = {}
     for cause in causes:
         for entry in cascades.expand([cause]):
-            notes[entry.place] = StepCause.WENT_WITH.of(cause.place)
+            notes[entry.place] = NoteReason.WENT_WITH.of(cause.place)
     planned = {step.place.key for step in draft.steps}
     changes = [
         change

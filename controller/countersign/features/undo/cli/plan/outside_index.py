@@ -50,15 +50,15 @@ class OutsideIndex:
         return map_deletions_by_people(self._history)
 
     def list_linked(
-        self, keys: Iterable[str], others: Sequence[HistoryEntry]
+        self, keys: Iterable[str], deletions: Sequence[HistoryEntry]
     ) -> list[HistoryEntry]:
         """Returns the cluster-scoped deletions that may belong to an application, oldest first.
 
         A deletion counts if it has a `Link` (belonging.py) with one of the application's `keys`. It
-        must also be close in time to one of the application's deletions, unless its object had an
+        must also be close in time to one of the application's `deletions`, unless its object had an
         owner. Raises KubectlError.
         """
-        times = sorted(other.at for other in others)
+        times = sorted(deletion.at for deletion in deletions)
         linked = set()
         for key in keys:
             for entry in self._by_link.get(key, ()):

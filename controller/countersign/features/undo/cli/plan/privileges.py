@@ -37,7 +37,7 @@ _WHOLE_CLUSTER: Final = "it affects the whole cluster"
 def find_privileged_steps(
     access: LiveAccess,
     steps: Sequence[UndoStep],
-    deletions: Sequence[DeletionRecord],
+    records: Sequence[DeletionRecord],
     own_namespaces: Collection[str],
 ) -> dict[ObjectLocation, str]:
     """Returns the privileged objects, each with the reason. Raises CountersignError.
@@ -45,23 +45,23 @@ def find_privileged_steps(
     An object needs no check if Countersign's operator has seen its contents: it is then in a
     deletion record, or in that record's inventory.
     """
-    inventory = [each for record in deletions for each in parse_inventory(record.inventory)]
-    found = {}
+    inventory = [item for record in records for item in parse_inventory(record.inventory)]
+    reasons = {}
     for step in steps:
-        if step.changes and all(each.is_from_operator for each in step.changes):
+        if step.changes and all(change.is_from_operator for change in step.changes):
             continue
         if _is_cluster_copy(step):
-            found[step.place] = _WHOLE_CLUSTER
+            reasons[step.place] = _WHOLE_CLUSTER
             continue
         try:
             if is_object_listed_in_inventory(inventory, step.place, step.wanted):
                 continue
-            why = _explain_privilege(access, step, own_namespaces)
+            reason = _explain_privilege(access, step, own_namespaces)
         except MALFORMED_DATA_ERRORS:
-            why = "its contents cannot be checked"
-        if why:
-            found[step.place] = why
-    return found
+            reason = "its contents cannot be checked"
+        if reason:
+            reasons[step.place] = reason
+    return reasons
 
 
 def _is_cluster_copy(step: UndoStep) -> bool:
@@ -95,7 +95,7 @@ def _adds_grant(step: UndoStep) -> bool:
     live = step.live
     for key, value in strip_metadata_and_status(step.wanted).items():
         if key in ("rules", "subjects"):
-            if any(each not in get_list(live, key) for each in value or ()):
+            if any(item not in get_list(live, key) for item in value or ()):
                 return True
         elif value != live.get(key):
             return True
@@ -133,31 +133,33 @@ def _build_admission_request(step: UndoStep) -> Request:
 
 def _find_agent_rule_violation(access: LiveAccess, request: Request) -> str:
     """Runs the agent rules on the client, and describes the first that may deny the request."""
-    for row in RULES:
-        if row.only_unrecorded_secrets or not row.matches_request(request):
+    for rule in RULES:
+        if rule.only_unrecorded_secrets or not rule.matches_request(request):
             continue
-        if row.account is CUSTOM_ACCOUNT:
+        if rule.account is CUSTOM_ACCOUNT:
             # A forged object may name a harmless ServiceAccount in a field that the API server
             # drops.
             return "its ServiceAccount cannot be checked"
-        if row.evaluator and not access.is_readable:
+        if rule.evaluator and not access.is_readable:
             return "you may not list roles, so its permissions are unknown"
-        if row.evaluator is None or row.evaluate_request(_build_rule_context(access, row, request)):
-            if row.account:
+        if rule.evaluator is None or rule.evaluate_request(
+            _build_rule_context(access, rule, request)
+        ):
+            if rule.account:
                 return "it gives access to a ServiceAccount that agents may not use"
-            sentence = row.denial_message.partition(". ")[0].removesuffix(".")
+            sentence = rule.denial_message.partition(". ")[0].removesuffix(".")
             return f"an agent would be denied it: {sentence}"
     return ""
 
 
 def _build_rule_context(access: LiveAccess, rule: AgentRule, request: Request) -> RuleContext:
-    read = None
+    related = None
     if rule.reads:
         target = rule.reads(request)
-        read = access.get_objects(target.resource).get((target.namespace, target.name))
+        related = access.get_objects(target.resource).get((target.namespace, target.name))
     account = ""
     if rule.account:
-        account = rule.account.evaluate(build_cel_variables_for_request(request, read))
+        account = rule.account.evaluate(build_cel_variables_for_request(request, related))
     return RuleContext(
-        request, _ANY_AGENT, access.snapshot, access.privileged_accounts, read, account
+        request, _ANY_AGENT, access.snapshot, access.privileged_accounts, related, account
     )

@@ -7,7 +7,7 @@ that it is back. The history may not, since a person on call may lack permission
 
 from collections.abc import Sequence
 
-from countersign.features.undo.cli.plan.notes import StepCause
+from countersign.features.undo.cli.plan.notes import NoteReason
 from countersign.features.undo.cli.plan.step import UndoAction, UndoStep
 from countersign.features.undo.cli.read.history import History, build_scope
 from countersign.features.undo.history.entry import CREATE
@@ -22,7 +22,7 @@ def plan_links_to_owners(steps: Sequence[UndoStep], history: History) -> list[Un
         if step.is_back and not get_owner_uids(step.live):
             deleted = get_mapping(step.deletions[-1].body, "object")
             if returning & get_owner_uids(deleted) and not _may_hold_newer_data(step, history):
-                linked = step.take(UndoAction.FINISH, StepCause.GETS_OWNER.of())
+                linked = step.take(UndoAction.FINISH, NoteReason.GETS_OWNER.of())
                 result.append(linked._replace(wanted=deleted))
                 continue
         result.append(step)

@@ -76,10 +76,10 @@ class Version:
             return 0
         reverted = 0
         fields = list_unreverted_fields(change)
-        of_later_updates = list(self._failed)  # The fields of one update do not overlap.
+        failed_in_later_updates = list(self._failed)  # The fields of one update do not overlap.
         for field in fields:
             name = format_field_path(field)
-            for key in of_later_updates:
+            for key in failed_in_later_updates:
                 self._failed[key] = rewind_old_value(self._failed[key], field)
             if is_item_renamed_and_not_revertible(self.document, field, fields, self._failed):
                 self._failed[name] = field
@@ -110,11 +110,11 @@ class Version:
 
     def _is_managed_by_kubernetes(self, field: JsonObject) -> bool:
         """Whether Kubernetes has written the field, such as replicas that an autoscaler has set."""
-        *parents, last = (f"f:{step}" for step in field["path"])
+        *parents, last = (f"f:{part}" for part in field["path"])
         return any(
-            get_mapping(each, "fieldsV1", *parents).get(last) == {}
-            for each in get_list(self.document, "metadata", "managedFields")
-            if get_string(each, "manager") in _BUILT_IN_MANAGERS
+            get_mapping(manager, "fieldsV1", *parents).get(last) == {}
+            for manager in get_list(self.document, "metadata", "managedFields")
+            if get_string(manager, "manager") in _BUILT_IN_MANAGERS
         )
 
 

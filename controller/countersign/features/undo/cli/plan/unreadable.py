@@ -7,7 +7,7 @@ For example, if a custom resource cannot be read, nothing shows whether it was r
 from collections.abc import Mapping, Sequence
 
 from countersign.features.undo.cli.plan.helm import select_reverted_upgrades
-from countersign.features.undo.cli.plan.notes import StepCause
+from countersign.features.undo.cli.plan.notes import NoteReason
 from countersign.features.undo.cli.plan.step import UndoAction, UndoStep
 from countersign.features.undo.history.cascades import Cascades
 from countersign.features.undo.history.entry import ObjectLocation
@@ -35,32 +35,33 @@ def skip_dependents_of_failed_reads(steps: Sequence[UndoStep]) -> list[UndoStep]
                 by_release[revision.release] = step.place
     # 2.
     workloads = {step.place.namespace: step.place for step in unread if step.place.group == "apps"}
-    causes = {step.place: step.place for step in unread}
+    # For each affected object, the unreadable object on which it depends
+    depends_on = {step.place: step.place for step in unread}
     for step in steps:
         replaces_claim = step.is_claim and step.action is UndoAction.REPLACE
         if step.release in by_release:
-            causes[step.place] = by_release[step.release]
+            depends_on[step.place] = by_release[step.release]
         elif replaces_claim and step.place.namespace in workloads:
-            causes[step.place] = workloads[step.place.namespace]
+            depends_on[step.place] = workloads[step.place.namespace]
     # 3.
-    causes = _find_effects(steps, causes) | causes
-    return [_skip_if_it_writes(step, causes.get(step.place)) for step in steps]
+    depends_on = _find_effects(steps, depends_on) | depends_on
+    return [_skip_if_it_writes(step, depends_on.get(step.place)) for step in steps]
 
 
 def _find_effects(
-    steps: Sequence[UndoStep], causes: Mapping[ObjectLocation, ObjectLocation]
+    steps: Sequence[UndoStep], depends_on: Mapping[ObjectLocation, ObjectLocation]
 ) -> dict[ObjectLocation, ObjectLocation]:
     """Maps what was deleted with an affected object to the same unreadable object as that one."""
     cascades = Cascades(change.entry for step in steps for change in step.changes)
     effects = {}
     for deletion in cascades.deletions.values():
-        if deletion.place in causes:
+        if deletion.place in depends_on:
             for effect in cascades.expand([deletion]):
-                effects[effect.place] = causes[deletion.place]
+                effects[effect.place] = depends_on[deletion.place]
     return effects
 
 
-def _skip_if_it_writes(step: UndoStep, cause: ObjectLocation | None) -> UndoStep:
-    if cause and step.writes:
-        return step.skip(StepCause.DEPENDS_ON_UNREAD.of(cause))
+def _skip_if_it_writes(step: UndoStep, unread: ObjectLocation | None) -> UndoStep:
+    if unread and step.writes:
+        return step.skip(NoteReason.DEPENDS_ON_UNREAD.of(unread))
     return step

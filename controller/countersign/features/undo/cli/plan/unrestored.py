@@ -33,28 +33,28 @@ def find_unrestored_copies(
         by_uid.setdefault(change.entry.uid, []).append(change)
     unrestored = []
     restored: JsonObject = {}
-    for of_object in reversed(by_uid.values()):
-        first = of_object[0]
-        deletion = of_object[-1]
+    for object_changes in reversed(by_uid.values()):
+        first = object_changes[0]
+        deletion = object_changes[-1]
         copy = get_mapping(deletion.body, "object")
         if deletion.entry.operation != DELETE or not copy:
             continue
         if first.entry.operation == CREATE and (deletion.undone or not first.undone):
-            is_covered = _is_scratch(of_object, created=created)
+            loses_nothing = _held_no_work_of_others(object_changes, created=created)
         elif restored:
-            is_covered = not compare_with_recreated(deletion.entry.place, copy, restored)
+            loses_nothing = not compare_with_recreated(deletion.entry.place, copy, restored)
         else:
             restored = copy
-            is_covered = True
-        if not (is_covered or deletion.undone) and _is_restorable_by_name(deletion):
+            loses_nothing = True
+        if not (loses_nothing or deletion.undone) and _is_restorable_by_name(deletion):
             unrestored.append(deletion)
     return unrestored
 
 
-def _is_scratch(changes: Sequence[RecordedChange], *, created: bool) -> bool:
+def _held_no_work_of_others(changes: Sequence[RecordedChange], *, created: bool) -> bool:
     """Whether an object that the changes created and deleted held nobody else's work."""
     deletion = changes[-1]
-    authors = {change.entry.author for change in changes} - {""}
+    authors = {change.entry.author for change in changes if not change.entry.is_by_kubernetes}
     if not created and (len(authors) > 1 or deletion.entry.is_approved):
         return False
     version = Version(get_mapping(deletion.body, "object"))
@@ -72,7 +72,7 @@ def _is_scratch(changes: Sequence[RecordedChange], *, created: bool) -> bool:
 def _is_restorable_by_name(deletion: RecordedChange) -> bool:
     """Whether `undo` should offer a command that restores this copy by the name of its entry."""
     place = deletion.entry.place
-    if would_creation_start_backup_or_job(place) or place.qualified_resource == "namespaces":
+    if would_creation_start_backup_or_job(place) or place.is_namespace:
         return False
     is_derived = is_regenerated(place, get_mapping(deletion.body, "object"))
     return not (is_derived or deletion.is_from_operator)

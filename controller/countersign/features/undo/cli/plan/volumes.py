@@ -7,11 +7,11 @@ functions at the end check that this deletes no other PVC.
 
 from collections.abc import Iterator, Mapping, Sequence
 from datetime import datetime, timedelta
-from typing import Final
+from typing import Final, NamedTuple
 
 from countersign.cli.cluster.kubectl import KubectlClient
 from countersign.features.undo.cli.plan.losses import deletes_its_claims
-from countersign.features.undo.cli.plan.notes import StepCause, StepNote
+from countersign.features.undo.cli.plan.notes import NoteReason, StepNote
 from countersign.features.undo.cli.plan.step import UndoAction, UndoStep
 from countersign.features.undo.cli.read.claims import (
     get_release_time,
@@ -33,6 +33,17 @@ from countersign.kube.times import format_time, parse_optional_time
 _CLOCK_SKEW: Final = timedelta(seconds=2)
 
 
+class _ReleasedClaim(NamedTuple):
+    record: DeletionRecord
+    claim: RecordedChange
+    volume: JsonObject
+
+
+class DangerToClaims(NamedTuple):
+    workload: UndoStep
+    note: StepNote
+
+
 def find_retaining_record(
     records: Sequence[DeletionRecord], claim: UndoStep
 ) -> DeletionRecord | None:
@@ -41,12 +52,12 @@ def find_retaining_record(
     Several may list the same PVC, as when two custom resources have mounted it. The record that is
     being undone then wins, since freeing a volume through another would count as undoing that too.
     """
-    wanted = (get_volume_name(claim.wanted), claim.place.namespaced_name)
+    binding = (get_volume_name(claim.wanted), claim.place.namespaced_name)
     by_claim_uid: dict[str, list[DeletionRecord]] = {}
     for record in records:
         for listed in record.volumes:
-            is_running = not (record.is_unused or record.is_discarded)
-            if is_running and (listed.name, listed.claim) == wanted:
+            is_retaining = not (record.is_unused or record.is_discarded)
+            if is_retaining and (listed.name, listed.claim) == binding:
                 by_claim_uid.setdefault(listed.uid, []).append(record)
     if not by_claim_uid:
         return None
@@ -81,16 +92,16 @@ def plan_binding(
     volume = get_volume_name(step.wanted)
     record = find_retaining_record(records, step)
     if volume not in volumes:
-        return step.skip(StepCause.VOLUME_GONE.of(volume))
+        return step.skip(NoteReason.VOLUME_GONE.of(volume))
     if record is None:
-        return step.skip(StepCause.VOLUME_NOT_RETAINED.of(volume))
+        return step.skip(NoteReason.VOLUME_NOT_RETAINED.of(volume))
     if step.writes:
         return step
     # Anybody may have created a PVC that waits under this name, and nobody has reviewed the
     # deletion that released a volume.
     is_taken = get_volume_name(step.live) or record.kind is RecordKind.RELEASED
     if step.action is UndoAction.DIFFERS and is_taken:
-        return step.skip(StepCause.CLAIM_TAKEN.of(volume, format_time(record.until)))
+        return step.skip(NoteReason.CLAIM_TAKEN.of(volume, format_time(record.until)))
     return step._replace(action=UndoAction.BIND, obstacles=())
 
 
@@ -101,42 +112,42 @@ def find_claims_deleted_with(
 
     A disk that an object had dropped earlier is outdated, and its operator might prefer it.
     """
-    deleted = [each for each in steps if each.deletions and each.wanted]
-    found = {}
+    deleted = [step for step in steps if step.deletions and step.wanted]
+    claims = {}
     for record, claim, volume in _list_released_claims(steps, records, volumes):
-        users = (each for each in deleted if _may_belong_to(each, claim, record))
-        if any(_was_in_use_at(volume, each.deletions[0].entry.at) for each in users):
-            found[claim.entry.place] = claim
-    return list(found.values())
+        users = (step for step in deleted if _may_belong_to(step, claim, record))
+        if any(_was_in_use_at(volume, step.deletions[0].entry.at) for step in users):
+            claims[claim.entry.place] = claim
+    return list(claims.values())
 
 
 def find_claims_mounted_by(
     steps: Sequence[UndoStep], records: Sequence[DeletionRecord], volumes: Mapping[str, JsonObject]
 ) -> list[RecordedChange]:
     """Returns the retained PVCs without which restored pods would start empty, or not at all."""
-    restored = [each.wanted for each in steps if each.action is UndoAction.RESTORE]
-    found = {}
+    restored = [step.wanted for step in steps if step.action is UndoAction.RESTORE]
+    claims = {}
     for _, claim, _ in _list_released_claims(steps, records, volumes):
-        if any(mounts_claim(each, claim.entry.place) for each in restored):
-            found[claim.entry.place] = claim
-    return list(found.values())
+        if any(mounts_claim(manifest, claim.entry.place) for manifest in restored):
+            claims[claim.entry.place] = claim
+    return list(claims.values())
 
 
 def _list_released_claims(
     steps: Sequence[UndoStep], records: Sequence[DeletionRecord], volumes: Mapping[str, JsonObject]
-) -> Iterator[tuple[DeletionRecord, RecordedChange, JsonObject]]:
+) -> Iterator[_ReleasedClaim]:
     """Yields the retained PVCs that have an unbound volume and no step yet, the oldest first."""
-    planned = {each.place for each in steps}
+    planned = {step.place for step in steps}
     for record in reversed(records):
         for claim in record.unpack_claims():
             volume = volumes.get(get_volume_name(claim.body["object"]))
             if volume and not is_bound(volume) and claim.entry.place not in planned:
-                yield record, claim, volume
+                yield _ReleasedClaim(record, claim, volume)
 
 
 def _may_belong_to(step: UndoStep, claim: RecordedChange, record: DeletionRecord) -> bool:
     """Whether the PVC was owned or perhaps used by the step's object, or was own work inside it."""
-    if step.place.qualified_resource == "namespaces":
+    if step.place.is_namespace:
         return record.kind is RecordKind.OWN_WORK and record.namespaces == [step.place.name]
     is_owner = step.deletions[0].entry.uid in get_owner_uids(claim.body["object"])
     return is_owner or may_use_claim(step.wanted, claim.entry.place)
@@ -170,14 +181,14 @@ def refuse_replacements_that_lose_claims(
     danger = find_claims_lost_by_replacing(cluster, group)
     if danger is None:
         return list(steps)
-    reasons = (StepCause.NOT_REPLACED.of(danger[0].place), danger[1])
+    obstacles = (NoteReason.NOT_REPLACED.of(danger.workload.place), danger.note)
     places = {step.place for step in group}
-    return [step.skip(*reasons) if step.place in places else step for step in steps]
+    return [step.skip(*obstacles) if step.place in places else step for step in steps]
 
 
 def find_claims_lost_by_replacing(
     cluster: KubectlClient, group: Sequence[UndoStep]
-) -> tuple[UndoStep, StepNote] | None:
+) -> DangerToClaims | None:
     """Returns the first workload in `group` whose deletion may delete a PVC outside the group.
 
     The group's own PVCs are safe, because their volumes are retained before they are replaced.
@@ -189,7 +200,7 @@ def find_claims_lost_by_replacing(
         namespace = step.place.namespace
         owners = find_owners_of_claims(cluster, namespace, ignored=retained)
         if owners is None:
-            return step, StepCause.MAY_OWN_CLAIMS.of()
+            return DangerToClaims(step, NoteReason.MAY_OWN_CLAIMS.of())
         if not (deletes_its_claims(step.live) or get_uid(step.live) in owners):
             continue
         lost = []
@@ -197,11 +208,11 @@ def find_claims_lost_by_replacing(
             cluster, ObjectLocation("", "v1", CLAIMS, namespace, "").collection_path
         ):
             place = ObjectLocation("", "v1", CLAIMS, namespace, get_name(claim))
-            is_own = may_use_claim(step.live, place) or get_uid(step.live) in get_owner_uids(claim)
-            if is_own and get_uid(claim) not in retained:
+            belongs = may_use_claim(step.live, place) or get_uid(step.live) in get_owner_uids(claim)
+            if belongs and get_uid(claim) not in retained:
                 lost.append(place.namespaced_name)
         if lost:
-            return step, StepCause.LOSES_CLAIMS.of(lost)
+            return DangerToClaims(step, NoteReason.LOSES_CLAIMS.of(lost))
         if get_uid(step.live) in owners:  # The workload owns PVCs through other objects.
-            return step, StepCause.OWNS_CLAIMS.of()
+            return DangerToClaims(step, NoteReason.OWNS_CLAIMS.of())
     return None
