@@ -123,9 +123,10 @@ def _list_images(rollout: JsonObject) -> list[str]:
 
 _ADD_ONS: Final = (
     AddOn(
-        "rollouts.argoproj.io",
-        "Without its ReplicaSets, a Rollout skips all steps, and counts its revisions from 1.",
-        "https://github.com/argoproj/argo-rollouts: Getting Started",
+        kind="rollouts.argoproj.io",
+        reason="Without its ReplicaSets, a Rollout skips all steps, "
+        "and counts its revisions from 1.",
+        source="https://github.com/argoproj/argo-rollouts: Getting Started",
         check=_check_rollout,
         tolerated=("metadata", "annotations", "rollout.argoproj.io/revision"),
     ),
@@ -136,9 +137,10 @@ _ADD_ONS: Final = (
         tolerated=("metadata", "annotations", "rollout.argoproj.io/workload-generation"),
     ),
     AddOn(
-        "secrets",
-        "cert-manager keeps the next key in a Secret of its own, until the certificate is issued.",
-        "https://github.com/cert-manager/cert-manager: pkg/controller/certificates/keymanager",
+        kind="secrets",
+        reason="cert-manager keeps the next key in a Secret of its own, "
+        "until the certificate is issued.",
+        source="https://github.com/cert-manager/cert-manager: pkg/controller/certificates/keymanager",
         temporary_label="cert-manager.io/next-private-key",
     ),
     AddOn(
@@ -149,16 +151,16 @@ _ADD_ONS: Final = (
         expects_change=_is_of_cert_manager,
     ),
     AddOn(
-        "externalsecrets.external-secrets.io",
-        "A new ExternalSecret runs its generators, unless its immutable target exists.",
-        "https://github.com/external-secrets/external-secrets: pkg/controllers/externalsecret",
+        kind="externalsecrets.external-secrets.io",
+        reason="A new ExternalSecret runs its generators, unless its immutable target exists.",
+        source="https://github.com/external-secrets/external-secrets: pkg/controllers/externalsecret",
         check=_check_external_secret,
         tolerated=("spec", "target", "immutable"),
     ),
     AddOn(
-        "secrets",
-        "An ExternalSecret with an immutable target makes its existing Secret immutable.",
-        "https://github.com/external-secrets/external-secrets: pkg/controllers/externalsecret",
+        kind="secrets",
+        reason="An ExternalSecret with an immutable target makes its existing Secret immutable.",
+        source="https://github.com/external-secrets/external-secrets: pkg/controllers/externalsecret",
         owner="ExternalSecret",
         tolerated=("immutable",),
     ),
@@ -177,22 +179,23 @@ _ADD_ONS: Final = (
         check=_check_push_secret,
     ),
     AddOn(
-        "secrets",
-        "Sealed Secrets gives up on a Secret that has neither its owner nor this annotation.",
-        "https://github.com/bitnami-labs/sealed-secrets: pkg/controller/controller.go",
+        kind="secrets",
+        reason="Sealed Secrets gives up on a Secret "
+        "that has neither its owner nor this annotation.",
+        source="https://github.com/bitnami-labs/sealed-secrets: pkg/controller/controller.go",
         owner="SealedSecret",
         annotation="sealedsecrets.bitnami.com/managed",
     ),
     AddOn(
-        "sealedsecrets.bitnami.com",
-        "Sealed Secrets writes the condition Synced once, and gives up after a conflict.",
-        "https://github.com/bitnami-labs/sealed-secrets: pkg/controller/controller.go",
+        kind="sealedsecrets.bitnami.com",
+        reason="Sealed Secrets writes the condition Synced once, and gives up after a conflict.",
+        source="https://github.com/bitnami-labs/sealed-secrets: pkg/controller/controller.go",
         omits_status=True,
     ),
     AddOn(
-        "kafka.strimzi.io",
-        "Without the old status, Strimzi would give the Kafka cluster a new ID.",
-        "https://strimzi.io/documentation/: Recovering a deleted cluster from persistent volumes",
+        kind="kafka.strimzi.io",
+        reason="Without the old status, Strimzi would give the Kafka cluster a new ID.",
+        source="https://strimzi.io/documentation/: Recovering a deleted cluster from persistent volumes",
         annotation="strimzi.io/pause-reconciliation",
         waits_for_status=True,
     ),
@@ -233,6 +236,6 @@ _ADD_ONS: Final = (
 def find_add_ons(place: ObjectLocation, document: JsonObject) -> list[AddOn]:
     """Returns the rules that apply to the object."""
     references = get_list(document, "metadata", "ownerReferences")
-    owners = {"", *(get_string(reference, "kind") for reference in references)}
+    owners = {get_string(reference, "kind") for reference in references}
     kinds = (place.qualified_resource, place.group)
-    return [row for row in _ADD_ONS if row.kind in kinds and row.owner in owners]
+    return [row for row in _ADD_ONS if row.kind in kinds and (not row.owner or row.owner in owners)]

@@ -45,10 +45,9 @@ def gather_selection(context: Context, history_filter: HistoryFilter) -> Selecti
     selection = _wait_for_records(context, selection)
     # 3.
     selection = add_causes(context, history_filter, selection)
-    for warning in filter(
-        None, [*selection.warnings, explain_unselected_deletions(history_filter, selection)]
-    ):
-        terminal.print_line(style_yellow(warning))
+    for warning in (*selection.warnings, explain_unselected_deletions(history_filter, selection)):
+        if warning:
+            terminal.print_line(style_yellow(warning))
     if selection.causes:
         selection = _wait_for_cascades(context, selection)
     return selection._replace(names=frozenset(history_filter.names))
@@ -60,7 +59,8 @@ def _wait_for_records(context: Context, selection: Selection) -> Selection:
     In a selection of the kind CHANGES, a deletion that does not end fails only its own objects
     (`Selection.unfinished`). In any other selection, it stops the undo.
     """
-    entries = [*(change.entry for change in selection.changes), *selection.causes]
+    entries = [change.entry for change in selection.changes]
+    entries += selection.causes
     complete = []
     unfinished = {}
     for record in selection.records:

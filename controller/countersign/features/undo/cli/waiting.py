@@ -121,7 +121,7 @@ def wait_for_blockers(context: Context, plan: Plan) -> bool:
         live = select_present(read_live_objects(cluster, places))
         namespaces = {place.namespace for place in doomed & live.keys()}
         documents = [*live.values(), *get_existing_objects(cluster, "namespaces", namespaces)]
-        return list(filter(is_terminating, documents))
+        return [document for document in documents if is_terminating(document)]
 
     try:
         _wait_for_deletion(context, list_remains)
@@ -153,7 +153,7 @@ def wait_for_record(context: Context, record: DeletionRecord) -> None:
         existing += get_existing_objects(cluster, "namespaces", record.namespaces)
         existing += select_present(read_live_objects(cluster, places)).values()
         # The garbage collector is about to delete a PVC whose owner is gone.
-        gone = {record.target_uid} - set(map(get_uid, existing))
+        gone = {record.target_uid} - {get_uid(live) for live in existing}
         return [live for live in existing if is_terminating(live) or gone & get_owner_uids(live)]
 
     _wait_for_deletion(context, list_remains, f"the deletion of {record.target_description}")
@@ -176,10 +176,11 @@ def wait_for_entries(
             presence = live[entry.place]
             if is_server_error(presence):
                 errors[entry.uid] = f"it cannot be read: {presence.error}"
-        terminating = filter(is_terminating, select_present(live).values())
-        ending = [document for document in terminating if get_uid(document) in awaited_uids]
-        awaited_uids.intersection_update(map(get_uid, ending))
-        return ending
+        present = select_present(live).values()
+        terminating = [document for document in present if is_terminating(document)]
+        remains = [document for document in terminating if get_uid(document) in awaited_uids]
+        awaited_uids.intersection_update(get_uid(document) for document in remains)
+        return remains
 
     try:
         _wait_for_deletion(context, list_remains)

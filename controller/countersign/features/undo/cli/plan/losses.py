@@ -12,7 +12,6 @@ database, the old manifest makes the database's operator delete that shard. So `
 """
 
 from collections.abc import Collection, Mapping, Sequence
-from functools import partial
 from typing import Final, Protocol
 
 from countersign.api.deletion_triggers import DELETION_TRIGGERS
@@ -134,17 +133,6 @@ def add_questions(
     copies = {get_uid(step.deleted_copy): step.deleted_copy for step in steps}
     former_owners = trace_owners([step.deleted_copy for step in steps if step.is_claim], copies)
 
-    def has_data(step: UndoStep, latest: JsonObject) -> bool:
-        versions = (latest, step.wanted, step.deleted_copy)
-        if any(stands_for_data(step.place, version, exempt) for version in versions):
-            return True
-        if not is_custom_resource_group(step.place.group):
-            return False
-        defines_data = any(row.defines_data for row in find_add_ons(step.place, step.wanted))
-        if defines_data or step.old_uids & former_owners:
-            return True
-        return cluster is not None and bool(_explain_danger_to_claims(cluster, step))
-
     def add_question(step: UndoStep) -> UndoStep:
         # The data of a deleted object may have outlived it.
         deletion = deletions.get(step.place.key) if step.action is UndoAction.RESTORE else None
@@ -153,7 +141,7 @@ def add_questions(
             fields = [field for field in _diff_with(step, latest) if _may_cause_loss(step, field)]
             if not fields:
                 return step
-            if not has_data(step, latest):
+            if not _has_data(cluster, step, latest, exempt, former_owners):
                 is_undecided = cluster is None and is_custom_resource_group(step.place.group)
                 return step._replace(may_get_question=is_undecided)
             values = describe_fields(step, latest, fields)
@@ -165,7 +153,26 @@ def add_questions(
             question = NoteReason.OLDER_THAN_DELETED.of([deletion.entry.name], names)
         return step._replace(question=question, question_values=values)
 
-    return list(map(add_question, steps))
+    return [add_question(step) for step in steps]
+
+
+def _has_data(
+    cluster: Ownership | None,
+    step: UndoStep,
+    latest: JsonObject,
+    exempt: Collection[str],
+    former_owners: set[str],
+) -> bool:
+    """Whether data may depend on the object. `former_owners` are the UIDs that owned PVCs."""
+    versions = (latest, step.wanted, step.deleted_copy)
+    if any(stands_for_data(step.place, version, exempt) for version in versions):
+        return True
+    if not is_custom_resource_group(step.place.group):
+        return False
+    defines_data = any(row.defines_data for row in find_add_ons(step.place, step.wanted))
+    if defines_data or step.old_uids & former_owners:
+        return True
+    return cluster is not None and bool(_explain_danger_to_claims(cluster, step))
 
 
 def _diff_with(step: UndoStep, latest: JsonObject) -> Sequence[JsonObject]:
@@ -175,8 +182,8 @@ def _diff_with(step: UndoStep, latest: JsonObject) -> Sequence[JsonObject]:
     is_passive = step.place.qualified_resource in _PASSIVE_KINDS
     if step.action not in RECREATIONS or is_passive or latest in ({}, step.wanted):
         return []
-    build = partial(build_restore_manifest, step.place)
-    return diff_fields(build(step.wanted), build(latest))
+    written = build_restore_manifest(step.place, step.wanted)
+    return diff_fields(written, build_restore_manifest(step.place, latest))
 
 
 def _may_cause_loss(step: UndoStep, field: JsonObject) -> bool:
@@ -192,10 +199,11 @@ def _may_cause_loss(step: UndoStep, field: JsonObject) -> bool:
         case [*_, "metadata", "annotations", str(key)]:
             return not (is_bookkeeping(field) or key.startswith(_RECONCILE_REQUESTS))
         case [*_, "template", "metadata"]:  # For example, the template got its first label.
-            sides = ({"spec": {"metadata": get_mapping(field, side)}} for side in ("old", "new"))
-            return any(_may_cause_loss(step, inner) for inner in diff_fields(*sides))
+            old = {"spec": {"metadata": get_mapping(field, "old")}}
+            new = {"spec": {"metadata": get_mapping(field, "new")}}
+            return any(_may_cause_loss(step, inner) for inner in diff_fields(old, new))
         case ["spec", *_, "containers" | "initContainers", {}, "image"]:
-            return stands_for_data(step.place, {}, ())  # Only the kind counts, not finalizers.
+            return stands_for_data(step.place, document={}, exempt=())  # Only the kind counts.
         case ["metadata", "finalizers"] if is_terminating(step.live):
             return True
         case _:

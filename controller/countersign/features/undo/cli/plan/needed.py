@@ -60,12 +60,12 @@ def add_needed_copies(context: Context, draft: Draft) -> Draft:
         needed=draft.needed | places,
     )
     is_excepted = context.options.is_excepted
-    needs = [
-        need
-        for need in (*lacking, *_select_restored(draft, unmet.present))
-        if need.place.effective_namespace  # outside.py adds the cluster-scoped ones.
-        and not (is_excepted(need.place) or is_excepted(need.needed_by))
-    ]
+    needs = []
+    for need in lacking + _select_restored(draft, unmet.present):
+        if not need.place.effective_namespace:
+            continue  # outside.py adds the cluster-scoped objects.
+        if not (is_excepted(need.place) or is_excepted(need.needed_by)):
+            needs.append(need)
     if not needs:
         return draft
     return _add_deleted_nearby(context, draft, needs)
@@ -74,7 +74,7 @@ def add_needed_copies(context: Context, draft: Draft) -> Draft:
 def _select_restored(draft: Draft, needs: Sequence[Need]) -> list[Need]:
     """Returns the needs whose objects an earlier run of `undo` has created."""
     namespaces = {need.place.effective_namespace for need in needs}
-    scope = build_scope(filter(draft.history.covers_namespace, namespaces))
+    scope = build_scope(name for name in namespaces if draft.history.covers_namespace(name))
     restored = {
         entry.place.key
         for entry in draft.history.list_entries(scope)
@@ -155,4 +155,5 @@ def add_namespaces_of_claims(context: Context, draft: Draft) -> Draft:
         change = record.unpack_namespace()
         if change and change.entry.place not in planned and volumes & set(record.volume_names):
             saved[change.entry.place] = change
-    return draft._replace(steps=[*plan_if_missing(context, list(saved.values())), *draft.steps])
+    namespaces = plan_if_missing(context, list(saved.values()))
+    return draft._replace(steps=[*namespaces, *draft.steps])

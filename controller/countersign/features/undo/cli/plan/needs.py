@@ -132,7 +132,7 @@ def _list_needs_of_pods(place: ObjectLocation, workload: JsonObject, kinds: Kind
         return
     pod = get_pod_spec(workload)
     starts_pods = place.qualified_resource != _JOBS  # A Job is restored as suspended.
-    claim_templates = list(map(get_name, get_list(workload, "spec", "volumeClaimTemplates")))
+    claim_templates = [get_name(pvc) for pvc in get_list(workload, "spec", "volumeClaimTemplates")]
     for needed in _list_pod_references(place, pod, claim_templates):
         if (needed.resource, needed.name) not in _IN_EVERY_NAMESPACE:
             yield _Target(needed, is_required=starts_pods)
@@ -259,7 +259,7 @@ def list_needs_of_members(
     if member is None:
         return []
     return [
-        Need(needed, member, Relation.RELEASE, is_required, place)
+        Need(needed, member, Relation.RELEASE, is_required=is_required, revision=place)
         for needed, is_required in listed.items()
         if is_valid_place(needed)
     ]
@@ -304,7 +304,7 @@ def _apply_rules(place: ObjectLocation, document: JsonObject, kinds: Kinds) -> l
             # A forged or malformed name must not become part of a URL.
             if is_valid_place(needed):
                 uid = uids[needed] if relation is Relation.OWNER else ""
-                needs.append(Need(needed, place, relation, is_required, uid=uid))
+                needs.append(Need(needed, place, relation, is_required=is_required, uid=uid))
     return list(dict.fromkeys(needs))
 
 

@@ -106,9 +106,19 @@ def _plan_unreadable(
 ) -> UndoStep:
     """Plans a step that fails, unless the unreadable object is new and would stay anyway."""
     note = NoteReason.UNREADABLE.of() if read.is_denied else NoteReason.READ_FAILED.of(read.error)
-    step = UndoStep(UndoAction.STAYS, place, changes, {}, {}, [note], unreadable=read)
+    step = UndoStep(
+        action=UndoAction.STAYS,
+        place=place,
+        changes=changes,
+        wanted={},
+        live={},
+        notes=[note],
+        unreadable=read,
+    )
     operations = [change.entry.operation for change in changes]
-    if created or operations[0] != CREATE or (step.has_read_failed and DELETE in operations):
+    would_stay = not created and operations[0] == CREATE
+    may_be_deleted = step.has_read_failed and DELETE in operations
+    if may_be_deleted or not would_stay:
         return step.skip(note)
     return step
 
@@ -125,7 +135,14 @@ def plan_undo_step(
     place = changes[-1].entry.place
     pending = [change for change in changes if not change.is_fully_undone]
     deletions = [change for change in changes if change.entry.operation == DELETE]
-    step = UndoStep(UndoAction.NOTHING, place, pending, {}, live, deletions=deletions)
+    step = UndoStep(
+        action=UndoAction.NOTHING,
+        place=place,
+        changes=pending,
+        wanted={},
+        live=live,
+        deletions=deletions,
+    )
     try:
         step = _set_aside(step, find_unrestored_copies(changes, created=created))
         step = _choose_action(step, exempt, created=created, replace=replace)
@@ -147,7 +164,8 @@ def plan_undo_step(
 
 def _is_deleted_again(changes: Sequence[RecordedChange], live: JsonObject) -> bool:
     """Whether the object would have to be restored, if no earlier run had undone its changes."""
-    if (live and not is_terminating(live)) or not any(change.undone for change in changes):
+    is_alive = live and not is_terminating(live)
+    if is_alive or not any(change.undone for change in changes):
         return False
     again = plan_undo_step([change._replace(undone=False) for change in changes], live)
     is_missing = again.action in (UndoAction.RESTORE, UndoAction.CANNOT)
@@ -197,13 +215,12 @@ def _choose_action(
             return plan_revert(step._replace(wanted=current), replace=replace)
         return step
     if rewind.is_new:
-        return _plan_removal(
-            step._replace(is_new_and_untouched=rewind.is_untouched), exempt, created=created
-        )
+        step = step._replace(is_new_and_untouched=rewind.is_untouched)
+        return _plan_removal(step, exempt, created=created)
     if step.live:
         return plan_revert(_set_wanted(step, rewind.current), replace=replace)
     operations = [change.entry.operation for change in step.changes]
-    if operations[:1] == [UPDATE] and operations[-1] != DELETE:
+    if operations and operations[0] == UPDATE and operations[-1] != DELETE:
         return step.skip(NoteReason.NOT_FOUND.of(), action=UndoAction.STAYS)
     return step
 
@@ -322,7 +339,7 @@ def _is_later_run_of_hook(step: UndoStep) -> bool:
 
     Hooks of other kinds do not count: a Secret, say, can hold what the reverted workloads need.
     """
-    policies = map(get_hook_deletion_policy, (step.wanted, step.live))
+    policies = (get_hook_deletion_policy(job) for job in (step.wanted, step.live))
     return step.place.qualified_resource == "jobs.batch" and None not in policies
 
 

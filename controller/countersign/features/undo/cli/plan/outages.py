@@ -47,8 +47,10 @@ def find_outages(cluster: KubectlClient, steps: Sequence[UndoStep], *, replace: 
             unchecked += places
             continue
         for pod in _select_remaining_pods(listed, namespace, stopped):
-            if claim := next((place for place in places if mounts_claim(pod, place)), None):
-                pods[collection._replace(name=get_name(pod))] = claim
+            for claim in places:
+                if mounts_claim(pod, claim):
+                    pods[collection._replace(name=get_name(pod))] = claim
+                    break
     return Outages(frozenset(step.place for step in stopped), pods, unchecked)
 
 

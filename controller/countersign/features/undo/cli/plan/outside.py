@@ -42,9 +42,8 @@ def add_cluster_copies(context: Context, draft: Draft) -> Draft:
     deletions = [step.deletions[-1].entry for step in restored]
     ended = max(deletion.at for deletion in deletions)
     application = Application(restored, draft.needed, ServedKinds(context.cluster))
-    index = draft.outside_index
-    if index:
-        nearby = index.list_linked(application.steps_by_key, deletions)
+    if draft.outside_index:
+        nearby = draft.outside_index.list_linked(application.steps_by_key, deletions)
     else:
         nearby = list_cluster_deletions_near(history, deletions)
     candidates = [
@@ -54,6 +53,15 @@ def add_cluster_copies(context: Context, draft: Draft) -> Draft:
     ]
     if not candidates:
         return draft
+    return _add_members(context, draft, application, candidates)
+
+
+def _add_members(
+    context: Context, draft: Draft, application: Application, candidates: Sequence[HistoryEntry]
+) -> Draft:
+    """Adds the candidates that belong to the application, unless another person deleted them."""
+    history = draft.history
+    index = draft.outside_index
     members = {}
     notes = {}
     for deletion in context.reader.load_changes(history, candidates, candidates):
@@ -64,12 +72,11 @@ def add_cluster_copies(context: Context, draft: Draft) -> Draft:
     deleted_by_people = {place: by_people[place] for place in members if place in by_people}
     left_deleted = select_deletions_by_others(deleted_by_people, draft.changes)
     returning = [members[place] for place in members if place not in left_deleted]
-    joined = [
-        step._replace(notes=[notes[step.place], *step.notes])
-        for step in plan_steps(context, returning)
-        # Somebody has made a newer one, which the application can use.
-        if step.action is not UndoAction.DIFFERS
-    ]
+    joined = []
+    for step in plan_steps(context, returning):
+        if step.action is UndoAction.DIFFERS:
+            continue  # Somebody has created a newer object, which the application can use.
+        joined.append(step._replace(notes=[notes[step.place], *step.notes]))
     return draft._replace(steps=[*draft.steps, *joined], left_deleted=left_deleted)
 
 
@@ -95,27 +102,23 @@ def add_contents_of_cluster_objects(context: Context, draft: Draft) -> Draft:
         for entry in cascades.expand([cause]):
             notes[entry.place] = NoteReason.WENT_WITH.of(cause.place)
     planned = {step.place.key for step in draft.steps}
-    changes = [
-        change
-        for change in load_cascades(context.reader, history, cascades, causes)
-        if change.entry.place.key not in planned
-    ]
+    changes = load_cascades(context.reader, history, cascades, causes)
+    unplanned = [change for change in changes if change.entry.place.key not in planned]
     joined = [
         step._replace(notes=[notes[step.place], *step.notes])
-        for step in plan_steps(context, changes)
+        for step in plan_steps(context, unplanned)
     ]
     return draft._replace(history=history, steps=[*draft.steps, *joined])
 
 
 def _list_restored(context: Context, steps: Sequence[UndoStep]) -> list[UndoStep]:
     """Returns the steps that bring back a deleted object, other than a PVC restored by itself."""
-    return [
-        step
-        for step in steps
-        if step.deletions
-        and get_resulting_object(step)
-        and not (is_disk_alone(step) or context.options.is_excepted(step.place))
-    ]
+    restored = []
+    for step in steps:
+        comes_back = step.deletions and get_resulting_object(step)
+        if comes_back and not (is_disk_alone(step) or context.options.is_excepted(step.place)):
+            restored.append(step)
+    return restored
 
 
 def _may_have_contents(deletion: HistoryEntry) -> bool:

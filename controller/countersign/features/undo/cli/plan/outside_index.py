@@ -72,9 +72,8 @@ class OutsideIndex:
         cascades = Cascades(self._history.list_entries(build_scope([CLUSTER_SCOPE])))
         by_link = defaultdict(list)
         for batch in _split_into_batches(list_deletions_not_by_undo(cascades)):
-            for entry, change in zip(
-                batch, self._reader.load_bodies(self._history, batch), strict=True
-            ):
+            changes = self._reader.load_bodies(self._history, batch)
+            for entry, change in zip(batch, changes, strict=True):
                 for link in list_links(change):
                     by_link[link.key].append(entry)
         return by_link

@@ -45,7 +45,9 @@ def find_privileged_steps(
     An object needs no check if Countersign's operator has seen its contents: it is then in a
     deletion record, or in that record's inventory.
     """
-    inventory = [item for record in records for item in parse_inventory(record.inventory)]
+    inventory = []
+    for record in records:
+        inventory += parse_inventory(record.inventory)
     reasons = {}
     for step in steps:
         if step.changes and all(change.is_from_operator for change in step.changes):
@@ -73,11 +75,9 @@ def _is_cluster_copy(step: UndoStep) -> bool:
 def _explain_privilege(access: LiveAccess, step: UndoStep, own_namespaces: Collection[str]) -> str:
     """Returns the text that tells the user why the step is privileged, if it is."""
     place = step.place
-    if (
-        place.effective_namespace in (KUBE_SYSTEM, *own_namespaces)
-        or place.group in UNSEEN_GROUPS
-        or (place.group == RBAC and not place.namespace)
-    ):
+    is_in_system_namespace = place.effective_namespace in (KUBE_SYSTEM, *own_namespaces)
+    is_cluster_rbac = place.group == RBAC and not place.namespace
+    if is_in_system_namespace or is_cluster_rbac or place.group in UNSEEN_GROUPS:
         return _WHOLE_CLUSTER
     if step.action is UndoAction.DELETE:
         return ""
@@ -104,11 +104,14 @@ def _adds_grant(step: UndoStep) -> bool:
 
 def _build_admission_request(step: UndoStep) -> Request:
     """Returns the step's write as an admission request, on which the agent rules can run."""
-    place, is_new = step.place, step.action is UndoAction.RESTORE
-    new, old = (
-        copy_json(each) if step.action is UndoAction.REVERT else build_restore_manifest(place, each)
-        for each in (step.wanted, step.live)
-    )
+    place = step.place
+    is_new = step.action is UndoAction.RESTORE
+    if step.action is UndoAction.REVERT:
+        new = copy_json(step.wanted)
+        old = copy_json(step.live)
+    else:
+        new = build_restore_manifest(place, step.wanted)
+        old = build_restore_manifest(place, step.live)
     request = Request(
         uid="",
         operation=Operation.CREATE if is_new else Operation.UPDATE,
@@ -161,5 +164,10 @@ def _build_rule_context(access: LiveAccess, rule: AgentRule, request: Request) -
     if rule.account:
         account = rule.account.evaluate(build_cel_variables_for_request(request, related))
     return RuleContext(
-        request, _ANY_AGENT, access.snapshot, access.privileged_accounts, related, account
+        request=request,
+        who=_ANY_AGENT,
+        snapshot=access.snapshot,
+        privileged_accounts=access.privileged_accounts,
+        related_object=related,
+        account=account,
     )

@@ -52,7 +52,8 @@ def _find_value(document: JsonObject, path: Sequence[Any]) -> object:
 def _describe_change(resource: str, name: str, current: object, wanted: object) -> Iterator[str]:
     """Yields one line, or for a map that is added or removed, one for each of its fields."""
     whole = wanted if current is None else current
-    if None in (current, wanted) and whole and isinstance(whole, Mapping):
+    is_added_or_removed = current is None or wanted is None
+    if is_added_or_removed and whole and isinstance(whole, Mapping):
         for key in whole:
             yield from _describe_change(
                 resource=resource,

@@ -49,12 +49,13 @@ def is_bookkeeping(field: JsonObject) -> bool:
 
 def list_unreverted_fields(change: RecordedChange) -> list[JsonObject]:
     """Returns the fields of an update that no earlier run of `undo` has reverted."""
-    return [
-        each
-        for whole in get_list(change.body, "fields")
-        for each in split_list_change_into_items(whole)
-        if not change.undone or format_field_path(each) in change.open_fields
-    ]
+    fields: list[JsonObject] = []
+    for recorded in get_list(change.body, "fields"):
+        for field in split_list_change_into_items(recorded):
+            is_reverted = change.undone and format_field_path(field) not in change.open_fields
+            if not is_reverted:
+                fields.append(field)
+    return fields
 
 
 class Version:

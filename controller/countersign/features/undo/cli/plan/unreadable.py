@@ -52,7 +52,10 @@ def _find_effects(
     steps: Sequence[UndoStep], depends_on: Mapping[ObjectLocation, ObjectLocation]
 ) -> dict[ObjectLocation, ObjectLocation]:
     """Maps what was deleted with an affected object to the same unreadable object as that one."""
-    cascades = Cascades(change.entry for step in steps for change in step.changes)
+    entries = []
+    for step in steps:
+        entries += [change.entry for change in step.changes]
+    cascades = Cascades(entries)
     effects = {}
     for deletion in cascades.deletions.values():
         if deletion.place in depends_on:

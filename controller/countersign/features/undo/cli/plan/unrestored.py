@@ -39,11 +39,12 @@ def find_unrestored_copies(
         copy = get_mapping(deletion.body, "object")
         if deletion.entry.operation != DELETE or not copy:
             continue
-        if first.entry.operation == CREATE and (deletion.undone or not first.undone):
+        is_only_creation_undone = first.undone and not deletion.undone
+        if first.entry.operation == CREATE and not is_only_creation_undone:
             loses_nothing = _held_no_work_of_others(object_changes, created=created)
         elif restored:
             loses_nothing = not compare_with_recreated(deletion.entry.place, copy, restored)
-        else:
+        else:  # The step restores this copy, which is the newest of those that count.
             restored = copy
             loses_nothing = True
         if not (loses_nothing or deletion.undone) and _is_restorable_by_name(deletion):

@@ -162,14 +162,13 @@ def _was_in_use_at(volume: JsonObject, time: datetime) -> bool:
 def list_replaced_with_claims(steps: Sequence[UndoStep]) -> list[UndoStep]:
     """Returns the workloads that use the PVCs which `--replace` replaces, and then those PVCs."""
     claims = [step for step in steps if step.is_claim and step.action is UndoAction.REPLACE]
-    users = [
-        step
-        for step in steps
-        if step.wanted
-        and step.place.group == "apps"
-        and step.action is not UndoAction.CANNOT
-        and any(may_use_claim(step.live, claim.place) for claim in claims)
-    ]
+    users = []
+    for step in steps:
+        can_be_recreated = step.wanted and step.action is not UndoAction.CANNOT
+        if step.place.group != "apps" or not can_be_recreated:
+            continue
+        if any(may_use_claim(step.live, claim.place) for claim in claims):
+            users.append(step)
     return [*users, *claims]
 
 
@@ -197,22 +196,27 @@ def find_claims_lost_by_replacing(
     for step in group:
         if step.is_claim:
             continue
-        namespace = step.place.namespace
-        owners = find_owners_of_claims(cluster, namespace, ignored=retained)
+        owners = find_owners_of_claims(cluster, step.place.namespace, ignored=retained)
         if owners is None:
             return DangerToClaims(step, NoteReason.MAY_OWN_CLAIMS.of())
         if not (deletes_its_claims(step.live) or get_uid(step.live) in owners):
             continue
-        lost = []
-        for claim in list_all_pages(
-            cluster, ObjectLocation("", "v1", CLAIMS, namespace, "").collection_path
-        ):
-            place = ObjectLocation("", "v1", CLAIMS, namespace, get_name(claim))
-            belongs = may_use_claim(step.live, place) or get_uid(step.live) in get_owner_uids(claim)
-            if belongs and get_uid(claim) not in retained:
-                lost.append(place.namespaced_name)
-        if lost:
+        if lost := _name_unretained_claims(cluster, step, retained):
             return DangerToClaims(step, NoteReason.LOSES_CLAIMS.of(lost))
         if get_uid(step.live) in owners:  # The workload owns PVCs through other objects.
             return DangerToClaims(step, NoteReason.OWNS_CLAIMS.of())
     return None
+
+
+def _name_unretained_claims(
+    cluster: KubectlClient, step: UndoStep, retained_uids: Sequence[str]
+) -> list[str]:
+    """Names the live PVCs that the step's workload owns or may use, except the retained ones."""
+    collection = ObjectLocation("", "v1", CLAIMS, step.place.namespace, "")
+    names = []
+    for claim in list_all_pages(cluster, collection.collection_path):
+        place = collection._replace(name=get_name(claim))
+        belongs = may_use_claim(step.live, place) or get_uid(step.live) in get_owner_uids(claim)
+        if belongs and get_uid(claim) not in retained_uids:
+            names.append(place.namespaced_name)
+    return names
