@@ -4,7 +4,8 @@ An object *stands for data* if its manifest only describes a database, a topic o
 history saves the manifest, but not the data. For example, if an agent has added a shard to a
 database, the old manifest makes the database's operator delete that shard. So `undo`:
 
-- does not delete such an object, or its owner (`spare_owners_of_data`);
+- does not delete such an object (objects.py), nor the owner of a PVC, nor a custom resource that
+  owns such an object (`spare_owners_of_data`);
 - gives it older contents only after a question about that object (`add_questions`, consent.py);
 - never makes an update after which Kubernetes itself deletes data (`could_revert_delete_data`).
 

@@ -112,7 +112,7 @@ def add_contents_of_cluster_objects(context: Context, draft: Draft) -> Draft:
 
 
 def _list_restored(context: Context, steps: Sequence[UndoStep]) -> list[UndoStep]:
-    """Returns the steps that bring back a deleted object, other than a PVC restored by itself."""
+    """Returns the steps that bring back a deleted object, without lone PVCs and `--except`."""
     restored = []
     for step in steps:
         comes_back = step.deletions and get_resulting_object(step)

@@ -17,8 +17,7 @@ def skip_dependents_of_failed_reads(steps: Sequence[UndoStep]) -> list[UndoStep]
     """Returns the steps, and skips each write that depends on an unreadable object:
 
     1. If the object is a Helm revision, all steps of its release, which may have been reinstalled.
-       If it may be part of a Helm upgrade, likewise, because an upgrade is reverted only as a
-       whole.
+       The same holds if it may be part of a Helm upgrade, which is reverted only as a whole.
     2. If the object is a workload, the replacement of any PVC in its namespace, which it may use.
     3. The steps for what was deleted with the object, or with an object from 1 or 2, because that
        deletion may have been denied.
@@ -51,7 +50,7 @@ def skip_dependents_of_failed_reads(steps: Sequence[UndoStep]) -> list[UndoStep]
 def _find_effects(
     steps: Sequence[UndoStep], depends_on: Mapping[ObjectLocation, ObjectLocation]
 ) -> dict[ObjectLocation, ObjectLocation]:
-    """Maps what was deleted with an affected object to the same unreadable object as that one."""
+    """Returns what was deleted with an object in `depends_on`, each with the unreadable object."""
     entries = []
     for step in steps:
         entries += [change.entry for change in step.changes]
