@@ -6,7 +6,7 @@ import pytest
 
 from countersign.cli.cluster.kubectl import KubectlError
 from countersign.features.undo.cli.plan.default_classes import leave_default_to_successor
-from countersign.features.undo.cli.plan.notes import StepCause
+from countersign.features.undo.cli.plan.notes import NoteReason
 from countersign.features.undo.cli.plan.step import UndoAction, UndoStep
 from countersign.features.undo.history.entry import ObjectLocation
 from tests.features.undo.cli._history import FORBIDDEN
@@ -25,7 +25,7 @@ def plan(answer, *others, place=STORAGE, prefix="storageclass"):
     step = UndoStep(UndoAction.RESTORE, place, (), build_class("old", prefix), {})
     cluster = Mock(send_raw_request=Mock(side_effect=[answer]))
     step = leave_default_to_successor(cluster, step, [step, *others])
-    return step.writes and bool(step.wanted["metadata"]["annotations"]), step.causes
+    return step.writes and bool(step.wanted["metadata"]["annotations"]), step.note_reasons
 
 
 @pytest.mark.parametrize(
@@ -33,7 +33,7 @@ def plan(answer, *others, place=STORAGE, prefix="storageclass"):
     [(STORAGE, "storageclass"), (STORAGE, "storageclass.beta"), (INGRESS, "ingressclass")],
 )
 @pytest.mark.parametrize(
-    ("value", "result"), [("true", (False, {StepCause.DEFAULT_TAKEN})), ("false", (True, set()))]
+    ("value", "result"), [("true", (False, {NoteReason.DEFAULT_TAKEN})), ("false", (True, set()))]
 )
 def test_class_is_the_default_again_only_without_a_successor(place, prefix, value, result):
     assert (
@@ -53,8 +53,8 @@ def test_default_that_the_plan_undoes_is_no_successor(action, wanted):
 @pytest.mark.parametrize(
     ("error", "cause"),
     [
-        (FORBIDDEN, StepCause.DEFAULT_UNKNOWN),
-        ("Error from server (Timeout)", StepCause.READ_FAILED),
+        (FORBIDDEN, NoteReason.DEFAULT_UNKNOWN),
+        ("Error from server (Timeout)", NoteReason.READ_FAILED),
     ],
 )
 def test_failed_list_does_not_make_it_the_default(error, cause):

@@ -7,7 +7,7 @@ import pytest
 
 from countersign.features.undo.cli import undo
 from countersign.features.undo.cli.verify import readiness
-from countersign.features.undo.cli.verify.rollouts import describe_unfinished_rollout
+from countersign.features.undo.cli.verify.rollouts import check_rollout
 from tests.features.undo.cli._history import FORBIDDEN, build, refer_to
 from tests.support.objects import KIRO, NOW
 
@@ -101,12 +101,13 @@ DAEMONS = {"desiredNumberScheduled": 2, "numberAvailable": 2, "updatedNumberSche
 )
 def test_rollout_is_judged_by_its_counts(kind, spec, status, expected):
     workload = build_workload(kind, **spec) | {"status": READY | status}
-    assert describe_unfinished_rollout(workload) == expected
+    unready = check_rollout(workload)
+    assert (unready.state if unready else "") == expected
 
 
 def test_status_from_before_the_revert_does_not_count():
     workload = build_workload() | {"metadata": {"generation": 2}, "status": READY}
-    assert "has not processed" in describe_unfinished_rollout(workload)
+    assert "has not processed" in check_rollout(workload).state
 
 
 # --- waiting ---

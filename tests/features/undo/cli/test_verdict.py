@@ -6,9 +6,9 @@ import pytest
 
 from countersign.features.undo.cli import run
 from countersign.features.undo.cli.plan.joins import _JOINS
-from countersign.features.undo.cli.plan.notes import Rerun
+from countersign.features.undo.cli.plan.notes import NoteReason, Rerun
 from countersign.features.undo.cli.plan.step import JoinReason
-from countersign.features.undo.cli.verify.verdict import FindingCause
+from countersign.features.undo.cli.verify.verdict import FindingReason
 from tests.features.undo.cli._deletions import create, delete
 from tests.features.undo.cli._history import build
 from tests.features.undo.history._recorded import COLLECTOR
@@ -65,7 +65,8 @@ def test_failure_has_its_object_cause_and_remedy(shop, monkeypatch, dry_run, pri
     conflict, missing = calls[0][-1].failures
     assert conflict.subject == "ConfigMap shop/settings"
     assert conflict.rerun is Rerun.REPLACE
-    assert (missing.subject, missing.cause) == ("Secret shop/key", FindingCause.NEED_ABSENT)
+    assert missing.subject == "Secret shop/key"
+    assert missing.reason is FindingReason.NEED_ABSENT
     assert "lack something that they need (see above)" in shop.shown.splitlines()[-4]
     assert shop.shown.splitlines()[-3:-1] == [
         f"Next, for {missing.subject}: {missing.remedy}",
@@ -78,3 +79,8 @@ def test_last_line_after_waiting_does_not_hide_an_earlier_failure(shop):
     shop.create(build("ConfigMap", "settings", data={"a": "newer"}))
     assert shop.undo(wait=timedelta(minutes=1)) == 1
     assert shop.shown.endswith(" --replace --wait=1m\n")
+
+
+def test_reason_needs_an_administrator_exactly_if_its_remedy_says_so():
+    saying = {reason for reason in NoteReason if reason.remedy.endswith("administrator to run:")}
+    assert {reason for reason in NoteReason if reason.needs_administrator} == saying

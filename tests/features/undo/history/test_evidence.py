@@ -4,7 +4,7 @@ from datetime import timedelta
 
 import pytest
 
-from countersign.features.undo.cli.plan.notes import StepCause
+from countersign.features.undo.cli.plan.notes import NoteReason
 from countersign.features.undo.cli.plan.objects import plan_undo
 from countersign.features.undo.cli.plan.step import UndoAction
 from countersign.features.undo.cli.read.history_filter import is_name_of_object
@@ -57,7 +57,7 @@ def test_undo_keeps_an_agents_older_value_that_a_human_restored():
     found = plan_undo_step(build_object(5, a=2), *attempts)
     assert (found.action, *found.obstacles) == (
         UndoAction.STAYS,
-        StepCause.CHANGED_SINCE.of(["spec.a"]),
+        NoteReason.CHANGED_SINCE.of(["spec.a"]),
     )
 
 
@@ -76,7 +76,7 @@ def test_undo_ignores_a_recorded_delete_request_if_the_object_was_not_deleted():
     found = plan_undo_step({}, (build_object(1, a=1), None), (build_object(2, a=2), {"a": 3}))
     assert (found.action, *found.obstacles) == (
         UndoAction.STAYS,
-        StepCause.NOT_FOUND.of(),
+        NoteReason.NOT_FOUND.of(),
     )
 
 

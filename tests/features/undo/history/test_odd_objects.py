@@ -6,7 +6,7 @@ from http import HTTPStatus
 
 import pytest
 
-from countersign.features.undo.cli.plan.notes import StepCause
+from countersign.features.undo.cli.plan.notes import NoteReason
 from countersign.features.undo.history.entry import HEADER_KEY
 from countersign.http.admission_review import decode_review_header
 from tests.features.undo.history._recorded import COLLECTOR, STORE
@@ -108,7 +108,7 @@ def test_odd_contents_stop_an_agent_and_are_a_recorded_loss_for_a_controller(har
     assert not harness.send_review("UPDATE", "things", old, THING)["allowed"]
     assert harness.changes() == []
     assert harness.send_review("DELETE", "things", old, None, COLLECTOR)["allowed"]
-    assert StepCause.COPY_LOST in harness.step().causes
+    assert NoteReason.COPY_LOST in harness.step().note_reasons
 
 
 @pytest.mark.parametrize("operation", ["UPDATE", "DELETE"])
@@ -130,7 +130,7 @@ def test_review_that_is_too_large_to_receive_is_a_recorded_loss(harness, operati
 
 def test_creation_whose_name_the_entry_lacks_is_reported_and_not_taken_for_gone(harness):
     harness.send_review("CREATE", "things", None, render(name="n" * 5000), "erin")
-    assert StepCause.COPY_LOST in harness.step(created=True).causes
+    assert NoteReason.COPY_LOST in harness.step(created=True).note_reasons
 
 
 def test_header_stays_small_whatever_the_names_and_owners(harness):
@@ -139,7 +139,7 @@ def test_header_stays_small_whatever_the_names_and_owners(harness):
     assert harness.send_review("DELETE", "things", old, None, COLLECTOR)["allowed"]
     [entry] = harness.world.list_collection(build_api_path("configmaps", namespace=STORE))
     assert len(entry["metadata"]["annotations"][HEADER_KEY]) < 10_000
-    assert StepCause.COPY_LOST in harness.step().causes
+    assert NoteReason.COPY_LOST in harness.step().note_reasons
 
 
 def test_update_whose_diff_would_fill_the_memory_counts_as_too_large(harness):

@@ -12,7 +12,7 @@ from countersign.cli.console.terminal import Terminal
 from countersign.features.undo.cli.changes import UNDO_VALUES, show_changes
 from countersign.features.undo.cli.filter_flags import add_history_filter_flags
 from countersign.features.undo.cli.plan.assess import UndoState, assess_changes
-from countersign.features.undo.cli.plan.notes import StepCause, describe_notes
+from countersign.features.undo.cli.plan.notes import NoteReason, describe_notes
 from countersign.features.undo.cli.plan.objects import plan_undo_step
 from countersign.features.undo.cli.plan.step import UndoAction
 from countersign.features.undo.cli.read.history_filter import HistoryFilter
@@ -289,7 +289,7 @@ def test_undo_skips_changes_that_would_make_a_controller_delete_data(resource, o
         based_on="1",
     )
     step = plan_undo_step([RecordedChange(entry, {"fields": diff_fields(old, new)})], new)
-    assert (step.action, step.causes) == (UndoAction.CANNOT, {StepCause.MAY_DELETE_DATA})
+    assert (step.action, step.note_reasons) == (UndoAction.CANNOT, {NoteReason.MAY_DELETE_DATA})
 
 
 def test_deleted_earlier_object_does_not_hide_changes_to_a_new_object_with_the_same_name(harness):

@@ -50,7 +50,7 @@ from countersign.features.undo.cli.report.findings import (
 )
 from countersign.features.undo.cli.report.plan import PlanDetails, print_plan
 from countersign.features.undo.cli.select.advice import suggest_authors, suggest_matching_filters
-from countersign.features.undo.cli.select.arguments import add_possible_causes
+from countersign.features.undo.cli.select.arguments import add_possible_reasons
 from countersign.features.undo.cli.select.deletions import list_records_named
 from countersign.features.undo.cli.select.selection import Selection, SelectionKind
 from countersign.features.undo.cli.verify.custom_resources import (
@@ -154,7 +154,7 @@ def _explain_empty_selection(context: Context, history_filter: HistoryFilter, pl
     """Suggests filters that would match. Raises CountersignError if the user gave a name."""
     if history_filter.names:
         error = build_unknown_name_error(history_filter.names[0])
-        raise add_possible_causes(context, history_filter, error)
+        raise add_possible_reasons(context, history_filter, error)
     advice = None
     if history_filter.by:
         advice = suggest_authors(context.reader, plan.history, history_filter)

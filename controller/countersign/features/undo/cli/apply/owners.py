@@ -67,7 +67,7 @@ class Owners:
         gets a Pod or a Job as its owner: these are short-lived, and it would be deleted with them.
         """
         replaces_claim = step.is_claim and self._context.options.replace
-        if replaces_claim and identify_owner(old)[0] in _SHORT_LIVED:
+        if replaces_claim and identify_owner(old).kind in _SHORT_LIVED:
             return {}
         uid = get_string(old, "uid")
         if uid in self._places:

@@ -27,13 +27,13 @@ def list_uninstalled_releases(
     """
     latest = {}
     for entry in sorted(deletions, key=lambda entry: parse_revision_name(entry.place)):
-        if release := parse_revision_name(entry.place)[0]:
+        if release := parse_revision_name(entry.place).release:
             latest[release] = entry
     uninstalled = []
     for change in reader.load_bodies(history, list(latest.values())):
         status = get_string(change.body, "object", "metadata", "labels", "status")
         if status in ("uninstalling", "uninstalled"):
-            uninstalled.append(parse_revision_name(change.entry.place)[0])
+            uninstalled.append(parse_revision_name(change.entry.place).release)
     return uninstalled
 
 
@@ -44,7 +44,7 @@ def find_outdated_revisions(
     read_time = cache(partial(_read_deployment_time, cluster))
     outdated = set()
     for entry in deletions:
-        if release := parse_revision_name(entry.place)[0]:
+        if release := parse_revision_name(entry.place).release:
             deployed_at = read_time(entry.place.collection_path, release)
             # A creationTimestamp has whole seconds.
             if deployed_at and deployed_at >= entry.at.replace(microsecond=0):

@@ -62,7 +62,7 @@ class Need(NamedTuple):
         """The Helm release whose manifest lists the needed object, or ""."""
         if self.relation is not Relation.RELEASE:
             return ""
-        return parse_revision_name(self.revision or self.needed_by)[0]
+        return parse_revision_name(self.revision or self.needed_by).release
 
 
 class Kinds(Protocol):
@@ -188,7 +188,7 @@ def _list_objects_of_release(place: ObjectLocation, revision: JsonObject, kinds:
     The objects of any other revision may have been deleted on purpose, or may never have existed.
     """
     is_deployed = get_string(revision, "metadata", "labels", "status") == "deployed"
-    if is_deployed and parse_revision_name(place)[1]:
+    if is_deployed and parse_revision_name(place).revision:
         with suppress(ReleaseTooLargeError):  # absent.py names it as not checked.
             yield from locate_manifest(place, revision, kinds)
 

@@ -354,21 +354,28 @@ class NoteReason(Enum):
     KEYS_RENEWED = "its controller has renewed these keys since it was restored: {}"
     STILL_DIFFERS = "it still differs from its previous version", "To try again, run:", Rerun.SAME
 
+    @property
+    def needs_administrator(self) -> bool:
+        """Whether the remedy's command is for a cluster administrator, and not for this user."""
+        return self in (
+            NoteReason.UNREADABLE,
+            NoteReason.RELEASE_FORBIDDEN,
+            NoteReason.MAY_NOT,
+            NoteReason.MAY_NOT_END,
+            NoteReason.MAY_NOT_SAVE,
+            NoteReason.MAY_NOT_REPLACE,
+            NoteReason.FORBIDDEN,
+            NoteReason.NOT_VERIFIED,
+        )
+
     def of(self, *details: Detail) -> "StepNote":
         """Returns a note with this reason. The `details` fill the template's placeholders."""
         return StepNote(self, details)
 
 
-StepCause = NoteReason
-
-
 class StepNote(NamedTuple):
     reason: NoteReason
     details: tuple[Detail, ...]
-
-    @property
-    def cause(self) -> NoteReason:
-        return self.reason
 
     def describe(self, names: ObjectNames) -> str:
         return self.reason.template.format(*(_format_detail(part, names) for part in self.details))
@@ -376,10 +383,6 @@ class StepNote(NamedTuple):
     def summarize(self, names: ObjectNames) -> str:
         """Returns the sentence up to its colon, which leaves out the details."""
         return self.describe(names).partition(": ")[0]
-
-
-def needs_administrator(remedy: str) -> bool:
-    return remedy.lower().endswith(_AS_ADMINISTRATOR.lower())
 
 
 def describe_notes(notes: Iterable[StepNote], names: ObjectNames) -> str:

@@ -174,7 +174,7 @@ def _is_deleted_again(changes: Sequence[RecordedChange], live: JsonObject) -> bo
 
 def _is_routinely_removed(place: ObjectLocation, copy: JsonObject) -> bool:
     """Whether the copy is an old Helm revision, a Job that is cleaned up, a ReplicaSet or such."""
-    if parse_revision_name(place)[1]:
+    if parse_revision_name(place).revision:
         return get_string(copy, "metadata", "labels", "status") == "superseded"
     return place.qualified_resource in RECREATED_BY_CONTROLLERS and (
         is_regenerated(place, copy)

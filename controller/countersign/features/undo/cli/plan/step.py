@@ -164,10 +164,6 @@ class UndoStep(NamedTuple):
         return {note.reason for note in (*self.notes, *self.obstacles)}
 
     @property
-    def causes(self) -> set[NoteReason]:
-        return self.note_reasons
-
-    @property
     def fields(self) -> Sequence[str]:
         """The names of the fields that it reverts or replaces."""
         return next(

@@ -11,11 +11,11 @@ from typing import Final
 
 from countersign.cli.console.terminal import Terminal, style_green, style_yellow
 from countersign.features.undo.cli.dialog import drop_impersonation
-from countersign.features.undo.cli.plan.notes import Rerun, needs_administrator
+from countersign.features.undo.cli.plan.notes import Rerun
 from countersign.features.undo.cli.plan.planner import Plan
 from countersign.features.undo.cli.select.selection import Selection, SelectionKind
 from countersign.features.undo.cli.verify.verdict import (
-    NEED_CAUSES,
+    NEED_REASONS,
     FindingReason,
     UndoFinding,
     UndoVerdict,
@@ -51,10 +51,10 @@ def _get_inline_remedy(finding: UndoFinding) -> str:
 
 def print_who_can_do_more(terminal: Terminal, plan: Plan) -> None:
     """Says before the user confirms that an administrator could do more. The command comes last."""
-    remedies = []
+    reasons = []
     for step in plan.steps:
-        remedies += [note.reason.remedy for note in step.obstacles]
-    if any(needs_administrator(remedy) for remedy in remedies):
+        reasons += [note.reason for note in step.obstacles]
+    if any(reason.needs_administrator for reason in reasons):
         line = (
             "A cluster administrator can undo what you may not, "
             "also after you have undone the rest."
@@ -118,9 +118,9 @@ def _sum_up(counts: dict[str, int], verdict: UndoVerdict) -> str:
     totals = totals or "no object to restore"
     reasons = {finding.reason for finding in verdict.failures}
     reasons -= {FindingReason.NOT_UNDONE, FindingReason.STUCK, FindingReason.NO_SERVICE}
-    if reasons.difference(NEED_CAUSES, [FindingReason.READ_FAILED, FindingReason.MAY_BE_MISSED]):
+    if reasons.difference(NEED_REASONS, [FindingReason.READ_FAILED, FindingReason.MAY_BE_MISSED]):
         return f"{totals}. Something stays lost (see above)"
-    if reasons.intersection(NEED_CAUSES):
+    if reasons.intersection(NEED_REASONS):
         return f"{totals}. The restored objects lack something that they need (see above)"
     if FindingReason.MAY_BE_MISSED in reasons:
         return f"{totals}. Something may be missing (see above)"
@@ -157,7 +157,7 @@ def print_next_steps(
             terminal.print_line(style_yellow(f"{heading}: {remedy}"))
             if rerun:
                 command = format_rerun(rerun)
-                if needs_administrator(remedy):
+                if group[0].needs_administrator:
                     command = drop_impersonation(command)
                 terminal.print_line(f"  {command}")
 

@@ -69,10 +69,10 @@ def select(context: Context, history_filter: HistoryFilter, choose: ChooseDisk) 
         names = [approved[name].name if name in approved else name for name in history_filter.names]
         return _select_by_filter(context, history, history_filter._replace(names=names))
     except UnknownNameError as error:
-        raise add_possible_causes(context, history_filter, error) from None
+        raise add_possible_reasons(context, history_filter, error) from None
 
 
-def add_possible_causes(
+def add_possible_reasons(
     context: Context, history_filter: HistoryFilter, error: UnknownNameError
 ) -> UnknownNameError:
     """Returns the error with the reasons why the history may lack a correctly spelt name."""

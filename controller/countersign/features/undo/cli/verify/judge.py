@@ -27,7 +27,6 @@ from countersign.features.undo.cli.verify.custom_resources import (
 )
 from countersign.features.undo.cli.verify.deployed import find_undeployed
 from countersign.features.undo.cli.verify.empty_disks import find_empty_stateful_sets
-from countersign.features.undo.cli.verify.gaps import find_gaps, find_successors_without_copies
 from countersign.features.undo.cli.verify.needs import explain_unmet_needs, verify_needs
 from countersign.features.undo.cli.verify.others import find_other_deletions
 from countersign.features.undo.cli.verify.outside import (
@@ -40,6 +39,10 @@ from countersign.features.undo.cli.verify.restarts import find_stale_pods
 from countersign.features.undo.cli.verify.steps import StepResult, explain_obstacles
 from countersign.features.undo.cli.verify.stuck import explain_stuck_deletion
 from countersign.features.undo.cli.verify.unrecorded import find_unrecorded_namespace
+from countersign.features.undo.cli.verify.unrecoverable import (
+    find_successors_without_copies,
+    find_unrecoverable,
+)
 from countersign.features.undo.cli.verify.verdict import FindingReason, UndoFinding, UndoVerdict
 from countersign.features.undo.history.entry import ObjectLocation
 from countersign.kube.words import format_truncated_list
@@ -91,7 +94,8 @@ def list_plan_findings(
     `gone_again` warns of objects that were deleted again after an earlier undo. `may_save` says
     whether the user may save in the history what this undo overwrites.
     """
-    findings = find_gaps(selection, plan.steps, context.records, history_check.evicted_users)
+    evicted_users = history_check.evicted_users
+    findings = find_unrecoverable(selection, plan.steps, context.records, evicted_users)
     findings += find_data_left_to_controllers(context, history_filter, plan)
     findings += list_warnings_of_steps([step for step in plan.steps if step.writes], plan.names)
     findings += history_check.findings

@@ -28,7 +28,8 @@ from countersign.features.undo.cli.read.presence import (
 )
 from countersign.features.undo.cli.verify.rollouts import (
     WORKLOADS,
-    describe_unfinished_rollout,
+    Unready,
+    check_rollout,
     find_delay_reason,
     index_warnings,
 )
@@ -47,13 +48,6 @@ _MAX_LISTED: Final = 3
 class WaitResult(NamedTuple):
     workload_count: int
     findings: list[UndoFinding]
-
-
-class _Unready(NamedTuple):
-    state: str
-    """What keeps the workload from being ready, such as "1 of 3 pods are available"."""
-    workload: JsonObject
-    """The live object. It is empty if the workload is gone, or cannot be read."""
 
 
 def list_unawaited(
@@ -175,7 +169,7 @@ def _find_custom_resources(steps: Sequence[UndoStep], names: ObjectNames) -> Ite
 
 def _wait_for_workloads(
     context: Context, workloads: Sequence[ObjectLocation], timeout: timedelta
-) -> Mapping[ObjectLocation, _Unready]:
+) -> Mapping[ObjectLocation, Unready]:
     """Polls the workloads, prints the progress, and returns those that are not ready in time."""
     deadline = time.monotonic() + timeout.total_seconds()
     next_explanation = time.monotonic() + _SECONDS_BETWEEN_EXPLANATIONS
@@ -200,22 +194,22 @@ def _wait_for_workloads(
 
 def _read_unready(
     cluster: KubectlClient, workloads: Sequence[ObjectLocation]
-) -> dict[ObjectLocation, _Unready]:
+) -> dict[ObjectLocation, Unready]:
     live = try_reading_live_objects(cluster, workloads)
     unready = {}
     for place, workload in live.items():
         if isinstance(workload, Unreadable):
             error = "you lack the permission" if workload.is_denied else workload.error
-            unready[place] = _Unready(f"it cannot be read: {error}", {})
+            unready[place] = Unready(f"it cannot be read: {error}", {})
         elif not is_alive(workload):
-            unready[place] = _Unready("something has deleted it again", {})
-        elif state := describe_unfinished_rollout(workload.document):
-            unready[place] = _Unready(state, workload.document)
+            unready[place] = Unready("something has deleted it again", {})
+        elif unfinished := check_rollout(workload.document):
+            unready[place] = unfinished
     return unready
 
 
 def _read_reasons(
-    cluster: KubectlClient, unready: Mapping[ObjectLocation, _Unready]
+    cluster: KubectlClient, unready: Mapping[ObjectLocation, Unready]
 ) -> dict[ObjectLocation, str]:
     """Returns why each workload is not ready, for those for which Kubernetes gives a reason."""
     by_namespace: dict[str, dict[ObjectLocation, JsonObject]] = {}

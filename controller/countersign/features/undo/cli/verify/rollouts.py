@@ -7,7 +7,7 @@ and up to date.
 """
 
 from collections.abc import Mapping, Sequence
-from typing import Final
+from typing import Final, NamedTuple
 
 from countersign.cli.console.printed_commands import format_kubectl
 from countersign.kube.document import (
@@ -31,11 +31,18 @@ WORKLOADS: Final = (
 _STARTING: Final = ("ContainerCreating", "PodInitializing")
 
 
-def describe_unfinished_rollout(workload: JsonObject) -> str:
-    """Returns the state of a rollout, such as "1 of 3 pods are available", or "" if complete."""
+class Unready(NamedTuple):
+    state: str
+    """What keeps the workload from being ready, such as "1 of 3 pods are available"."""
+    workload: JsonObject
+    """The live object. It is empty if the workload is gone, or cannot be read."""
+
+
+def check_rollout(workload: JsonObject) -> Unready | None:
+    """Returns why the workload is not ready, or None if its rollout is complete."""
     status = get_mapping(workload, "status")
     if not _is_observed(workload):
-        return "Kubernetes has not processed its latest version yet"
+        return Unready("Kubernetes has not processed its latest version yet", workload)
     if workload["kind"] == "DaemonSet":
         desired = status.get("desiredNumberScheduled", 0)
         existing = status.get("currentNumberScheduled", 0)
@@ -47,12 +54,12 @@ def describe_unfinished_rollout(workload: JsonObject) -> str:
         available = status.get("availableReplicas", 0)
         updated = status.get("updatedReplicas", 0)
     if available < desired:
-        return f"{available} of {desired} pods are available"
+        return Unready(f"{available} of {desired} pods are available", workload)
     if _replaces_pods(workload) and updated < desired - _get_partition(workload):
-        return f"{updated} of {desired} pods are up to date"
+        return Unready(f"{updated} of {desired} pods are up to date", workload)
     if existing > desired:
-        return f"it still has {existing} pods instead of {desired}"
-    return ""
+        return Unready(f"it still has {existing} pods instead of {desired}", workload)
+    return None
 
 
 def lacks_pods(workload: JsonObject) -> bool:

@@ -100,6 +100,7 @@ def explain_obstacles(steps: Sequence[UndoStep], names: ObjectNames) -> Iterator
             remedy=reason.remedy,
             is_failure=True,
             rerun=reason.rerun,
+            needs_administrator=reason.needs_administrator,
             place=step.place,
             detail=detail,
             arguments=tuple(obstacle.details[0]) if has_arguments else (),

@@ -66,8 +66,7 @@ class FindingReason(Enum):
     NOT_READY = auto()
 
 
-FindingCause = FindingReason
-NEED_CAUSES: Final = (FindingReason.NEED_ABSENT, FindingReason.ABSENT_FROM_RELEASE)
+NEED_REASONS: Final = (FindingReason.NEED_ABSENT, FindingReason.ABSENT_FROM_RELEASE)
 
 
 class UndoFinding(NamedTuple):
@@ -82,16 +81,14 @@ class UndoFinding(NamedTuple):
     """Whether the finding makes the exit status 1."""
     rerun: Rerun | None = None
     """The command with which the remedy ends."""
+    needs_administrator: bool = False
+    """Whether that command is for a cluster administrator."""
     place: ObjectLocation | None = None
     """The object of a step with obstacles. Steps with the same `description` are printed as one."""
     detail: str = ""
     """The part of the explanation that applies only to the step of `place`."""
     arguments: tuple[str, ...] = ()
     """The names that `Rerun.BY_NAME` and `Rerun.EXCEPT` put into the command."""
-
-    @property
-    def cause(self) -> FindingReason:
-        return self.reason
 
     @property
     def is_next(self) -> bool:

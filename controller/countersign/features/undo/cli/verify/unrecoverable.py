@@ -30,7 +30,7 @@ from countersign.kube.document import get_string, get_uid
 from countersign.kube.times import format_time
 
 
-def find_gaps(
+def find_unrecoverable(
     selection: Selection,
     steps: Sequence[UndoStep],
     records: Sequence[DeletionRecord],
