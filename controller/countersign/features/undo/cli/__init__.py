@@ -1,7 +1,7 @@
 """The commands `changes`, `undo`, `discard` and `unretain`.
 
 Each command parses its arguments in the file of its name, such as `undo.py`. To understand `undo`,
-start with `run.py`, which lists its steps. Each step has a folder, and hands a value to the next:
+start with `run.py`, which outlines a run. Its work is in six folders, each of which feeds the next:
 
 1. `read` reads the `History`, the deletion records and the live objects.
 2. `select` turns the arguments into a `Selection`. `gather.py` calls it, and waits until the
@@ -11,8 +11,8 @@ start with `run.py`, which lists its steps. Each step has a folder, and hands a 
 5. `verify` reads the objects back, and builds an `UndoVerdict`.
 6. `report` prints the plan and the verdict.
 
-All steps share the `Context` in `context.py`. Without arguments, `undo` only prints the list that
-the folder `listing` builds. `add_ons.py` has what the steps must know about single operators.
+All of them share the `Context` in `context.py`. Without arguments, `undo` only prints the list that
+the folder `listing` builds. `add_ons.py` has what they must know about particular operators.
 
 The other commands use parts of the same folders. `changes.py` plans an undo without applying it, to
 say whether each change can be undone. `discard.py` has the operator delete retained volumes, and

@@ -138,8 +138,8 @@ class Application:
         return None
 
     def _holds(self, link: Link, deletion: RecordedChange, step: UndoStep) -> bool:
-        # A revision of its release must return too, unless the release has survived and lacks it.
         """Whether a link whose key matches the step also meets this module's other conditions."""
+        # A revision of its release must return too, unless the release has survived and lacks it.
         is_lacking = deletion.entry.place.key in self._absent
         if link.reason is NoteReason.IN_RELEASE and not (step.revision or is_lacking):
             return False

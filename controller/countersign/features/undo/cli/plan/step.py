@@ -22,7 +22,7 @@ from countersign.kube.document import JsonObject, get_mapping, get_string, get_u
 
 
 class UndoAction(Enum):
-    """The plan shows the values of those that write, and of STAYS."""
+    """What a step does. The printed plan shows the values of those that write, and of STAYS."""
 
     RESTORE = "restore"  # create a deleted object again
     REVERT = "revert"  # give fields of the live object their old values

@@ -16,7 +16,7 @@ from countersign.kube.document import get_mapping, get_string
 
 
 class RecordedKinds(ServedKinds):
-    """Also searches the history for a kind that is not served, so `locate` raises KubectlError."""
+    """The served kinds, and those that only the history knows. `locate` raises KubectlError."""
 
     def __init__(self, reader: HistoryReader, history: History) -> None:
         super().__init__(reader.cluster)

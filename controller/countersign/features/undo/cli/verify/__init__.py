@@ -3,9 +3,10 @@
 Start with `verdict.py`. A verdict is a list of findings, and the exit status follows from them.
 `judge.py` collects the findings of the other files, which run at three times:
 
-1. Before the plan is applied, `gaps.py` finds what stays lost even if every step succeeds.
-   `deployed.py` does that for what a deleted Flux or Argo CD object had deployed, and `outside.py`
-   for the objects of a deleted CRD. `unrecorded.py` checks that the named namespace is recorded.
+1. Before the plan is applied, `unrecoverable.py` finds what stays lost even if every step succeeds.
+   `deployed.py` does that for what a deleted Flux or Argo CD object had deployed, `outside.py` for
+   the objects of a deleted CRD, and `custom_resources.py` for data that a controller has deleted.
+   `unrecorded.py` and `coverage.py` check where and when the history may have missed deletions.
    `stuck.py` explains a deletion that finalizers hold, and `empty_disks.py` finds the StatefulSets
    that return without their PVCs. `answers.py` compares `--allow` with the plan's questions.
 2. Once it is applied, `steps.py` reads the objects back, `secrets.py` checks that Secrets stay,
@@ -16,5 +17,6 @@ Start with `verdict.py`. A verdict is a list of findings, and the exit status fo
    by its status.
 
 A dry run gets a verdict too, from `forecast` in `judge.py`. It has the findings of the first part,
-those of `needs.py` and `others.py`, and the steps that would fail.
+those of `needs.py` and `others.py`, and the steps that would fail. `reruns.py` builds the commands
+with which the findings' remedies end.
 """

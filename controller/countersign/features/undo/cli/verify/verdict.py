@@ -14,9 +14,9 @@ from countersign.features.undo.history.entry import ObjectLocation
 
 
 class FindingReason(Enum):
-    # A step (steps.py)
     """The kinds of finding, grouped by the file that mainly reports them."""
 
+    # A step (steps.py)
     NOT_UNDONE = auto()
     STUCK = auto()
     """Finalizers hold a deletion, so steps are skipped (stuck.py)."""
