@@ -233,7 +233,8 @@ def _open_context(
                 store = HistoryStore(record.own_namespace)
     if options.without or options.allow:
         options = options._replace(short_names=ServedKinds(cluster).map_short_names())
-    return Context(cluster, terminal, options, now, HistoryReader(cluster, store), records)
+    reader = HistoryReader(cluster, store)
+    return Context(cluster, terminal, options, now=now, reader=reader, records=records)
 
 
 def _show_plan(context: Context, selection: Selection, plan: Plan) -> None:
@@ -245,7 +246,12 @@ def _show_plan(context: Context, selection: Selection, plan: Plan) -> None:
     volumes = read_volumes_of(context.cluster, named_records)
     outages = find_outages(context.cluster, plan.steps, replace=context.options.replace)
     details = PlanDetails(
-        context.now, context.records, requests, volumes, outages, context.options.dry_run
+        now=context.now,
+        records=context.records,
+        requests=requests,
+        volumes=volumes,
+        outages=outages,
+        is_dry_run=context.options.dry_run,
     )
     approved = list_approved_requests(context.cluster, {place.name for place in plan.namespaces})
     context.terminal.set_progress("")
@@ -296,7 +302,6 @@ def _apply_and_verify(
 
 def _build_not_marked_warning(journal: UndoJournal) -> UndoFinding:
     return UndoFinding(
-        subject="",
         reason=FindingReason.NOT_MARKED,
         description=f"Warning: the changes could not be marked as undone: {journal.fault}.",
         remedy="If somebody makes the same changes later, this command would revert those too.",

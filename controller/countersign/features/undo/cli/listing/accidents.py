@@ -79,9 +79,13 @@ def choose_accidents(groups: Iterable[Sequence[Roots]], limit: int) -> list[Root
     """
     newest_first = sorted(groups, key=lambda group: group[0][0].at, reverse=True)
     older = newest_first[limit // 2 :]
-    older.sort(key=lambda group: any(_is_major(root) for root in chain(*group)), reverse=True)
+    older.sort(key=_has_major_deletion, reverse=True)
     ranked = newest_first[: limit // 2] + older
     return list(chain.from_iterable(ranked[:limit]))
+
+
+def _has_major_deletion(group: Sequence[Roots]) -> bool:
+    return any(_is_major(root) for root in chain.from_iterable(group))
 
 
 def _is_major(root: HistoryEntry) -> bool:

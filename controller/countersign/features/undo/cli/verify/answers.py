@@ -30,4 +30,4 @@ def warn_of_unclear_answers(options: UndoOptions, plan: Plan) -> Iterator[UndoFi
                 f"Warning: --allow {value!a} answers for {len(names)} objects: {listed}. "
                 f"To answer for only one, use {ALLOW_ONE}."
             )
-        yield UndoFinding(subject="", reason=FindingReason.UNCLEAR_ANSWER, description=description)
+        yield UndoFinding(reason=FindingReason.UNCLEAR_ANSWER, description=description)

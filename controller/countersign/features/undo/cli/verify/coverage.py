@@ -75,9 +75,10 @@ def find_missed_deletions(
 ) -> MissedDeletions:
     """Returns a failure for each gap in the selection's windows, and warnings of other gaps."""
     selected = [change.entry for change in plan.changes if change.selected]
-    windows = list(_list_windows(history_filter, selection, selected))
     if history_filter.is_for_all_time:
         windows = list(_list_windows_of_unfinished_steps(plan))
+    else:
+        windows = list(_list_windows(history_filter, selection, selected))
     warning_windows = list(_list_windows_for_warnings(history_filter, plan))
     copies = [entry for entry in selected if entry.always]
     if not (windows or warning_windows or copies):
@@ -86,7 +87,6 @@ def find_missed_deletions(
         coverage = read_coverage(context)
     except KubectlError as error:
         failure = UndoFinding(
-            subject="",
             reason=FindingReason.READ_FAILED,
             description=describe_failed_read(error),
             remedy=NoteReason.ERROR.remedy,
@@ -128,7 +128,6 @@ def _explain_gap(sentence: str, history_filter: HistoryFilter, *, is_failure: bo
     else:
         remedy = "If that time matters, compare the result with your own manifests or backups."
     return UndoFinding(
-        subject="",
         reason=FindingReason.MAY_BE_MISSED,
         description=sentence,
         remedy=remedy,

@@ -74,7 +74,7 @@ def find_data_left_to_controllers(
     if any(map(_is_disk, returning)) and any(_may_manage_disks(step, owners) for step in returning):
         description = "Warning: a disk returns as its operator left it, which may be empty."
         yield UndoFinding(
-            subject="", reason=FindingReason.OPERATED_DISK, description=description, remedy=_REMEDY
+            reason=FindingReason.OPERATED_DISK, description=description, remedy=_REMEDY
         )
 
 

@@ -49,7 +49,6 @@ from countersign.kube.words import format_truncated_list
 
 _MAX_LISTED: Final = 5
 _NOT_REVERSIBLE: Final = UndoFinding(
-    subject="",
     reason=FindingReason.NOT_MARKED,
     description="Warning: this undo cannot be reversed, "
     "because you may not save what it overwrites in the history.",
@@ -191,7 +190,6 @@ def _list_limits(
     has_copies = any(change.selected and change.entry.always for change in plan.changes)
     if is_anything_back and has_copies and not selection.has_evidence:
         yield UndoFinding(
-            subject="",
             reason=FindingReason.ONLY_RECORDED,
             description="This undo covers only what was recorded: "
             "no pods, and nothing that was deleted while Countersign's webhook was down or slow.",
@@ -201,14 +199,11 @@ def _list_limits(
             'Recreate the objects listed under "Not restorable" from your own manifests. '
             "Pods cannot start until their Secrets exist."
         )
-        yield UndoFinding(
-            subject="", reason=FindingReason.KINDS_NOT_COPIED, description="", remedy=remedy
-        )
+        yield UndoFinding(reason=FindingReason.KINDS_NOT_COPIED, remedy=remedy)
     has_claims = any(result.planned.is_claim and result.is_done for result in results)
     has_other_objects = any(step.reason is JoinReason.NEEDED for step in plan.steps)
     if selection.kind is SelectionKind.DISKS and has_claims and not has_other_objects:
         yield UndoFinding(
-            subject="",
             reason=FindingReason.DISKS_ALONE,
             description="Nothing else returns with this command, because it selects only disks.",
             remedy=f"If workloads or Secrets are missing too, `{format_command('undo')}` "

@@ -103,7 +103,6 @@ def _explain_releases(plan: Plan, needs: Sequence[Need]) -> Iterator[UndoFinding
             places = [need.place for need in release_needs if need.is_required == is_required]
             names = ", ".join(map(plan.names.describe, places))
             yield UndoFinding(
-                subject="",
                 reason=FindingReason.ABSENT_FROM_RELEASE,
                 description=f"{_get_heading(is_required)} {names}, "
                 f"which the Helm release {release} lists.",

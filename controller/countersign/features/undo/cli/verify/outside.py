@@ -138,7 +138,6 @@ def find_absent_services(
         yield UndoFinding(
             subject=service.display_name,
             reason=FindingReason.NO_SERVICE,
-            description="",
             remedy=remedy,
             is_failure=True,
         )

@@ -60,9 +60,7 @@ def list_unawaited(
         yield from _find_custom_resources(steps, names)
     elif any(step.place.qualified_resource in WORKLOADS for step in steps):
         yield UndoFinding(
-            subject="",
             reason=FindingReason.NOT_AWAITED,
-            description="",
             remedy="To check that the workloads get ready (nothing is restored twice), run:",
             rerun=Rerun.WAIT,
         )

@@ -60,7 +60,6 @@ def explain_stuck_deletion(context: Context, held: Sequence[HeldObject]) -> Undo
     namespaces = {blocker.place.namespace for blocker in held if blocker.unreadable is None}
     lines += _format_rows(_describe_volumes(context.cluster, namespaces))
     return UndoFinding(
-        subject="",
         reason=FindingReason.STUCK,
         description="\n".join(lines),
         remedy=remedy,

@@ -56,7 +56,6 @@ def find_unrecorded_namespace(
             return
     except KubectlError as error:
         yield UndoFinding(
-            subject="",
             reason=FindingReason.NOT_IN_HISTORY,
             description="Warning: undo cannot tell "
             f"whether every deletion in {where} is recorded: {error}",
@@ -74,7 +73,6 @@ def find_unrecorded_namespace(
     else:
         description = f"Countersign does not record every deletion in {where}, {consequence}."
     yield UndoFinding(
-        subject="",
         reason=FindingReason.NOT_IN_HISTORY,
         description=description,
         remedy="Compare what is there with your own manifests or backups. "

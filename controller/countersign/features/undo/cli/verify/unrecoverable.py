@@ -77,7 +77,6 @@ def _find_missing_entries(
     for record in selection.records:
         if record.lost:
             yield UndoFinding(
-                subject="",
                 reason=FindingReason.NOT_IN_HISTORY,
                 description=f"Missing from the history: {'; '.join(record.lost)}",
                 remedy="Restore what the history lacks from your own manifests or backups.",
@@ -85,7 +84,6 @@ def _find_missing_entries(
             )
     for user in evicted:
         yield UndoFinding(
-            subject="",
             reason=FindingReason.EVICTED,
             description="The history was full, "
             f"and has evicted copies of what {user} deleted or changed.",
@@ -188,7 +186,6 @@ def _find_unsaved_metadata(
             continue
         for part in record.omitted or ():
             yield UndoFinding(
-                subject="",
                 reason=FindingReason.METADATA_LOST,
                 description=f"Too large to be saved: {part}",
                 remedy="Add what was too large yourself, before you apply any manifest.",

@@ -72,10 +72,10 @@ NEED_REASONS: Final = (FindingReason.NEED_ABSENT, FindingReason.ABSENT_FROM_RELE
 class UndoFinding(NamedTuple):
     """A failure, warning or hint for the user, with what to do about it."""
 
-    subject: str
-    """The names of the objects concerned, or "" if the finding concerns the whole run."""
     reason: FindingReason
-    description: str
+    subject: str = ""
+    """The names of the objects concerned, or "" if the finding concerns the whole run."""
+    description: str = ""
     remedy: str = ""
     is_failure: bool = False
     """Whether the finding makes the exit status 1."""
@@ -97,11 +97,7 @@ class UndoFinding(NamedTuple):
 
 
 _TRY_AGAIN: Final = UndoFinding(
-    subject="",
-    reason=FindingReason.NOT_UNDONE,
-    description="",
-    remedy=NoteReason.ERROR.remedy,
-    rerun=Rerun.SAME,
+    reason=FindingReason.NOT_UNDONE, remedy=NoteReason.ERROR.remedy, rerun=Rerun.SAME
 )
 
 
