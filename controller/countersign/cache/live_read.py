@@ -30,15 +30,7 @@ from typing import Any, Final, TypeVar
 from countersign.api import v1alpha1 as wire
 from countersign.api.names import API_ROOT
 from countersign.api.outcomes import ReviewerVerdict
-from countersign.api.types import (
-    Approval,
-    ChangeRequest,
-    Losses,
-    Meta,
-    Namespace,
-    Reviewer,
-    Target,
-)
+from countersign.api.types import Approval, ChangeRequest, Losses, Meta, Namespace, Reviewer, Target
 from countersign.cache.losses import LossCounter, get_extra_protected_kinds
 from countersign.cache.pvcs_at_risk import PvcRiskReader
 from countersign.cache.store import parse_or_raise

@@ -23,29 +23,12 @@ from countersign.api.protected_kinds import (
 from countersign.api.types import GroupResource, Losses, Target
 from countersign.cache.creators import CreatorFinder, trim_stateful_set
 from countersign.cache.custom_contents import CustomContents, ListSlots
-from countersign.cache.discovery import (
-    BUILT_IN_API_PATHS,
-    discover_namespaced_kinds,
-)
-from countersign.cache.owners import (
-    find_owned_pvcs,
-    is_ephemeral_pvc,
-    trim_to_ownership_fields,
-)
+from countersign.cache.discovery import BUILT_IN_API_PATHS, discover_namespaced_kinds
+from countersign.cache.owners import find_owned_pvcs, is_ephemeral_pvc, trim_to_ownership_fields
 from countersign.cache.targets import ApiTargetReader
 from countersign.decision.own_work import NEVER_OWN
-from countersign.kube.api import (
-    METADATA_ONLY,
-    Api,
-    ApiError,
-    NotFoundError,
-)
-from countersign.kube.document import (
-    JsonObject,
-    get_name,
-    get_namespace,
-    get_uid,
-)
+from countersign.kube.api import METADATA_ONLY, Api, ApiError, NotFoundError
+from countersign.kube.document import JsonObject, get_name, get_namespace, get_uid
 
 _UNKNOWN_CREATOR: Final = frozenset({""})
 

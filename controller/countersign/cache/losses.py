@@ -29,32 +29,18 @@ from countersign.api.protected_kinds import (
     may_have_dependents,
 )
 from countersign.api.types import GroupResource, Losses, Mode, OwnedWorkload, Target
-from countersign.cache.discovery import (
-    discover_namespaced_kinds,
-)
+from countersign.cache.discovery import discover_namespaced_kinds
 from countersign.cache.loss_creators import (
     LossCreatorReader,
     ObjectsByKind,
     says_nothing_about_kind,
 )
-from countersign.cache.owners import (
-    find_owned_pvcs,
-    trim_to_ownership_fields,
-)
+from countersign.cache.owners import find_owned_pvcs, trim_to_ownership_fields
 from countersign.cache.targets import ApiTargetReader, build_namespace_path, build_pvcs_path
 from countersign.cache.workload_owners import create_workload_owner_resolver, find_owned_workloads
 from countersign.decision.snapshot import Snapshot
-from countersign.kube.api import (
-    METADATA_ONLY,
-    Api,
-    ApiError,
-)
-from countersign.kube.document import (
-    JsonObject,
-    get_string,
-    get_uid,
-    is_metadata_only,
-)
+from countersign.kube.api import METADATA_ONLY, Api, ApiError
+from countersign.kube.document import JsonObject, get_string, get_uid, is_metadata_only
 from countersign.kube.errors import CannotDecideError, MalformedObjectError
 
 

@@ -9,27 +9,15 @@ from functools import partial
 from typing import Final
 
 from countersign.api.names import LABEL_KEPT
-from countersign.api.protected_kinds import (
-    NAMESPACES,
-    PVCS,
-    may_have_operator,
-    must_count_losses,
-)
+from countersign.api.protected_kinds import NAMESPACES, PVCS, may_have_operator, must_count_losses
 from countersign.api.retained_volumes import RETAIN
 from countersign.api.types import Target
 from countersign.cache.losses import LossCounter
-from countersign.cache.owners import (
-    is_ephemeral_pvc,
-    trim_to_ownership_fields,
-)
+from countersign.cache.owners import is_ephemeral_pvc, trim_to_ownership_fields
 from countersign.cache.targets import ApiTargetReader, build_pvcs_path
 from countersign.cache.used_pvcs import find_used_pvcs
 from countersign.cache.views import PvcsAtRisk
-from countersign.kube.api import (
-    Api,
-    ApiError,
-    parse_list_page,
-)
+from countersign.kube.api import Api, ApiError, parse_list_page
 from countersign.kube.document import (
     JsonObject,
     get_name,

@@ -15,24 +15,10 @@ from countersign.api.deployers import (
 )
 from countersign.api.names import GROUP
 from countersign.api.types import GroupResource, Target
-from countersign.cache.discovery import (
-    discover_api_paths,
-)
-from countersign.cache.owners import (
-    OwnerResolver,
-)
-from countersign.kube.api import (
-    METADATA_ONLY,
-    Api,
-    ApiError,
-    NotFoundError,
-)
-from countersign.kube.document import (
-    JsonObject,
-    get_name,
-    get_namespace,
-    require_contents,
-)
+from countersign.cache.discovery import discover_api_paths
+from countersign.cache.owners import OwnerResolver
+from countersign.kube.api import METADATA_ONLY, Api, ApiError, NotFoundError
+from countersign.kube.document import JsonObject, get_name, get_namespace, require_contents
 from countersign.kube.errors import CannotDecideError, ForbiddenKindError, MalformedObjectError
 
 _APPLICATIONS: Final = GroupResource("argoproj.io", "applications")

@@ -9,11 +9,7 @@ from typing import Final, NamedTuple
 from countersign.api.names import GROUP, RBAC
 from countersign.api.types import AgentIdentity, Cluster, Mode, ProtectedEnvironment, SubjectKind
 from countersign.api.usernames import casefold_username
-from countersign.api.v1alpha1 import (
-    parse_agent_identity,
-    parse_environment,
-    parse_namespace,
-)
+from countersign.api.v1alpha1 import parse_agent_identity, parse_environment, parse_namespace
 from countersign.cache.store import parse_or_raise
 from countersign.cli.cluster.kubectl import KubectlClient, list_if_allowed, run_concurrently
 from countersign.decision.config_validation import list_available_approvers

@@ -31,12 +31,7 @@ from countersign.rbac.assess import (
     list_users_agent_can_act_as,
 )
 from countersign.rbac.evaluate import Binding, Rbac
-from countersign.rbac.objects import (
-    COLLECTIONS,
-    build_rbac_path,
-    parse_binding,
-    parse_role,
-)
+from countersign.rbac.objects import COLLECTIONS, build_rbac_path, parse_binding, parse_role
 from countersign.rbac.suspension_gaps import (
     IMPERSONATES,
     WRITES_POLICIES,

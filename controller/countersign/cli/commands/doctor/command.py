@@ -61,11 +61,7 @@ from countersign.cli.console.output import add_output_flag, print_document
 from countersign.cli.console.terminal import Terminal
 from countersign.cli.registering.accounts import collect_namespaced_names, describe_missing_accounts
 from countersign.kube.clock import SystemClock
-from countersign.kube.document import (
-    JsonObject,
-    get_name,
-    get_namespace,
-)
+from countersign.kube.document import JsonObject, get_name, get_namespace
 from countersign.kube.owner import get_operator_namespace
 from countersign.kube.words import format_truncated_list
 from countersign.presentation.request_view import parse_change_request_view
@@ -169,9 +165,7 @@ def collect_findings(
         has_webhook_configuration,
     )
     from countersign.cli.commands.doctor.tokens import check_token_secrets  # noqa: PLC0415  # It needs the schemas too
-    from countersign.cli.commands.doctor.unregistered import (  # noqa: PLC0415  # It needs the schemas too
-        check_unregistered_agents,
-    )
+    from countersign.cli.commands.doctor.unregistered import check_unregistered_agents  # noqa: PLC0415  # It needs the schemas too
     from countersign.cli.registering.write_access_gaps import check_write_access  # noqa: PLC0415  # It needs the schemas too
 
     # Step 1: read. `list_if_allowed` gives None if the user may not list that kind.

@@ -53,9 +53,7 @@ from countersign.features.undo.cli.select.advice import suggest_authors, suggest
 from countersign.features.undo.cli.select.arguments import add_possible_reasons
 from countersign.features.undo.cli.select.deletions import list_records_named
 from countersign.features.undo.cli.select.selection import Selection, SelectionKind
-from countersign.features.undo.cli.verify.custom_resources import (
-    warn_of_reverted_values,
-)
+from countersign.features.undo.cli.verify.custom_resources import warn_of_reverted_values
 from countersign.features.undo.cli.verify.judge import (
     check_history,
     forecast,

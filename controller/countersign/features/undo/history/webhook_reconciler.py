@@ -31,14 +31,7 @@ from countersign.features.undo.history.webhook_configuration import (
 from countersign.features.undo.volumes.record import DeletionRecord
 from countersign.features.undo.volumes.store import RetentionStore
 from countersign.kube.api import Api, ApiError, Clock, NotFoundError
-from countersign.kube.document import (
-    Json,
-    JsonObject,
-    get_list,
-    get_name,
-    get_string,
-    get_uid,
-)
+from countersign.kube.document import Json, JsonObject, get_list, get_name, get_string, get_uid
 from countersign.kube.errors import CannotDecideError
 from countersign.kube.owner import ChartRole
 from countersign.policies.objects import ClusterConfig, get_collection_path

@@ -19,11 +19,7 @@ from countersign.api.finalizers import (
     list_protecting_finalizers,
 )
 from countersign.api.history import UNSEEN_GROUPS
-from countersign.api.protected_kinds import (
-    CRDS,
-    NAMESPACES,
-    must_count_losses,
-)
+from countersign.api.protected_kinds import CRDS, NAMESPACES, must_count_losses
 from countersign.api.quantity import parse_quantity_bytes
 from countersign.api.retained_volumes import RETAIN, Volume
 from countersign.api.retention import Retention

@@ -37,10 +37,7 @@ from countersign.features.undo.cli.listing.wide_accidents import (
     merge_wide_accidents,
 )
 from countersign.features.undo.cli.plan.helm_storage import parse_revision_name
-from countersign.features.undo.cli.read.cascades import (
-    format_all_deletions_flags,
-    is_housekeeping,
-)
+from countersign.features.undo.cli.read.cascades import format_all_deletions_flags, is_housekeeping
 from countersign.features.undo.cli.read.coverage import mention_gaps
 from countersign.features.undo.cli.read.history import History, build_scope
 from countersign.features.undo.cli.read.history_filter import HistoryFilter

@@ -31,10 +31,7 @@ from countersign.features.undo.cli.plan.needs import (
 )
 from countersign.features.undo.cli.plan.notes import NoteReason, StepNote
 from countersign.features.undo.cli.plan.step import UndoStep
-from countersign.features.undo.cli.read.cascades import (
-    is_by_controller,
-    list_deletions_not_by_undo,
-)
+from countersign.features.undo.cli.read.cascades import is_by_controller, list_deletions_not_by_undo
 from countersign.features.undo.cli.read.history import CLUSTER_SCOPE, History, build_scope
 from countersign.features.undo.history.cascades import LONGEST_PRUNE, Cascades, is_collected_with
 from countersign.features.undo.history.entry import HistoryEntry, ObjectLocation

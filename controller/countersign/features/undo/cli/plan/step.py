@@ -79,7 +79,7 @@ class UndoStep(NamedTuple):
     """The object that has the name now; empty if there is none, or if it is `unreadable`."""
     notes: Sequence[StepNote] = ()
     obstacles: Sequence[StepNote] = ()
-    """They say why the object will not be as before. Any obstacle makes `undo` exit with 1."""
+    """Why the object will not be as before. Any obstacle makes `undo` exit with 1."""
     open_fields: Sequence[str] = ()
     """The fields that cannot be reverted."""
     deletions: Sequence[RecordedChange] = ()
@@ -91,21 +91,21 @@ class UndoStep(NamedTuple):
     release: str = ""
     """The object's Helm release, as NAMESPACE/NAME."""
     revision: int = 0
-    """Set if the object is one of that release's revisions."""
+    """The number of the Helm revision that the object stores, or 0 if it stores none."""
     reason: JoinReason = JoinReason.SELECTED
     is_from_outside: bool = False
-    """Whether it joined the plan as a cluster-scoped object (IN_APPLICATION), or later than one.
+    """Whether the object joined as a cluster-scoped one (IN_APPLICATION), or because of one.
 
     If the user declines the privileged steps, it is skipped with them (consent.py).
     """
     unreadable: Unreadable | None = None
-    """It is set if the live object cannot be read. Such a step never writes."""
+    """Why the live object cannot be read, if it cannot. Such a step never writes."""
     question: StepNote | None = None
-    """The harm that writing the object may do. Without consent to it, it becomes the obstacle."""
+    """The harm that writing the object may do. If the user declines, this is the obstacle."""
     question_values: Sequence[str] = ()
     """The lines that say how the question's fields would change (question_values.py)."""
     may_get_question: bool = False
-    """Whether only a lookup that was left out could tell if it has a `question` (losses.py)."""
+    """Whether `undo` may ask a question that `changes` could not check for (losses.py)."""
     warning: StepNote | None = None
     """A harm that needs no consent."""
     part_of: frozenset[str] = frozenset()
@@ -130,7 +130,7 @@ class UndoStep(NamedTuple):
 
     @property
     def deleted_copy(self) -> JsonObject:
-        """The object as it was last deleted. Unlike `wanted`, a second run has it too."""
+        """The object as it was last deleted. Unlike `wanted`, it is set on a second run too."""
         changes = self.deletions or self.changes
         return get_mapping(changes[-1].body, "object") if changes else {}
 
@@ -180,4 +180,5 @@ class UndoStep(NamedTuple):
 
 
 def name_objects(steps: Sequence[UndoStep]) -> ObjectNames:
+    """Returns the names by which messages call the steps' objects."""
     return ObjectNames((step.place, step.live or step.wanted) for step in steps)

@@ -23,13 +23,7 @@ from countersign.features.undo.cli.read.presence import (
 )
 from countersign.features.undo.history.entry import ObjectLocation
 from countersign.features.undo.history.kinds import DEFINITIONS
-from countersign.kube.document import (
-    JsonObject,
-    get_list,
-    get_name,
-    get_namespace,
-    get_string,
-)
+from countersign.kube.document import JsonObject, get_list, get_name, get_namespace, get_string
 
 _PAGE_SIZE: Final = 500
 MAX_NAMESPACED_LISTS: Final = 5  # With more namespaces than this, one cluster-wide list is faster

@@ -15,11 +15,7 @@ from countersign.features.undo.cli.read.cascades import (
     name_requester,
     read_cascades,
 )
-from countersign.features.undo.cli.read.history import (
-    History,
-    build_scope_of_effects,
-    join_scopes,
-)
+from countersign.features.undo.cli.read.history import History, build_scope_of_effects, join_scopes
 from countersign.features.undo.cli.read.history_filter import HistoryFilter
 from countersign.features.undo.cli.read.history_store import NO_HISTORY
 from countersign.features.undo.cli.read.hooks import find_finished_hooks

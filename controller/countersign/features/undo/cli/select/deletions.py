@@ -9,11 +9,7 @@ from typing import NamedTuple
 
 from countersign.api.deletion_triggers import MEMBERS
 from countersign.cli.cluster.kubectl import KubectlClient, KubectlError
-from countersign.features.undo.cli.read.history import (
-    History,
-    HistoryScope,
-    build_scope_of_effects,
-)
+from countersign.features.undo.cli.read.history import History, HistoryScope, build_scope_of_effects
 from countersign.features.undo.cli.read.history_reader import HistoryReader
 from countersign.features.undo.cli.read.live import try_reading_live_objects
 from countersign.features.undo.cli.read.presence import is_alive
