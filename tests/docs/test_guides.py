@@ -119,6 +119,19 @@ def test_commands_in_the_guides_are_accepted(name: str, capsys: pytest.CaptureFi
     assert_accepted(collect_command_manifests(name, capsys))
 
 
+@pytest.mark.parametrize("name", ["agents/kiro", "agents/claude", "agents/triage", "production"])
+def test_files_of_the_example_team_are_what_their_commands_print(
+    name: str, capsys: pytest.CaptureFixture[str]
+) -> None:
+    text = (ROOT / f"docs/examples/team/{name}.yaml").read_text()
+    [command] = re.findall(r"(?m)^# kubectl countersign (.*)$", text)
+    assert main(shlex.split(command)) == 0
+    expected = list(yaml.safe_load_all(text))
+    if name.startswith("agents/"):
+        expected = load_example_file("team/agents/namespace.yaml") + expected
+    assert list(yaml.safe_load_all(capsys.readouterr().out)) == expected
+
+
 def collect_installations() -> dict[str, dict[str, Any]]:
     """Returns the Helm values under `default` of each documented installation, by its place."""
     found = {}
@@ -132,7 +145,7 @@ def collect_installations() -> dict[str, dict[str, Any]]:
         for block in page.blocks("yaml"):
             place = f"{page.name}:{block.line}"
             manifests += [(place, manifest) for manifest in yaml.safe_load_all(block.text)]
-    for file in (ROOT / "docs/examples").iterdir():
+    for file in (ROOT / "docs/examples").glob("*.yaml"):
         manifests += [(file.name, manifest) for manifest in load_example_file(file.name)]
     for place, manifest in manifests:
         match manifest:

@@ -226,6 +226,7 @@ def install_as_documented(site):
             site.cluster,
             site.user,
             "docs/installation/flux-or-argo-cd.md",
+            section="Install from Git",
             given=f"--values {given}",
         )
         assert differing == ""

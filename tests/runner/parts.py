@@ -38,7 +38,9 @@ OWN_CLUSTER = {
         "test_install",
         "test_last_resort",
         "test_manifests",
+        "test_team_in_git",
         "test_tutorial",
+        "test_undo_pages",
         "test_uninstall",
     ),
 }
