@@ -180,7 +180,7 @@ docs: $(VENV)/.docs ## Builds the manual as a site in build/docs; SERVE=8000 sho
 	@$(if $(SERVE),echo "Served at http://localhost:$(SERVE) until you press Ctrl-C" && $(PY) -m http.server --bind 127.0.0.1 --directory build/docs $(SERVE))
 
 samples: control-plane ## Runs the manual's commands, and writes their real output into its pages
-	REFRESH_SAMPLES=1 CLUSTER=local $(PYTEST) tests/e2e/test_tutorial.py tests/e2e/test_commands.py
+	REFRESH_SAMPLES=1 CLUSTER=local $(PYTEST) tests/e2e/test_tutorial.py tests/e2e/test_commands.py tests/e2e/test_undo_pages.py $(PYTEST_ARGS)
 
 recording: venv ## Records the demo as docs/demo.cast (for asciinema) and docs/demo.svg
 	@$(RUN) tests.demo record

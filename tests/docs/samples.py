@@ -16,6 +16,14 @@ from tests.docs.pages import DocsPage
 
 # The width of the terminal in which the samples are taken.
 COLUMNS = "100"
+# These need incidents, so test_undo_pages.py plays them instead of test_commands.py. The first one
+# lists all accidents of the cluster.
+UNDO_PAGES = (
+    "docs/operations/undo.md",
+    "docs/reference/restoring.md",
+    "docs/reference/retained-volumes.md",
+    "docs/reference/change-history.md",
+)
 _ANSWERED = re.compile(r"(\[y/N\] |\b[Tt]ype [^:\n]*: )(\S+)$")
 # Helm's Kubernetes client logs this now and then.
 _HELM_NOISE = re.compile(r"(?m)^[IW]\d{4} .* reflector\.go:\d+\] .*watch ended with error.*\n")

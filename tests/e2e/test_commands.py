@@ -1,5 +1,5 @@
 """Runs every console block of the manual as the user in its prompt, and compares the output with
-what the page shows.
+what the page shows. test_undo_pages.py runs those of the pages on `undo`.
 """
 
 import re
@@ -11,7 +11,7 @@ from tests.controlplane import waiting
 from tests.controlplane.api import path
 from tests.demo.reading import parse_change_request_name
 from tests.docs.pages import load_all_pages
-from tests.docs.samples import COLUMNS, Sample, SampleChecker, find_answers
+from tests.docs.samples import COLUMNS, UNDO_PAGES, Sample, SampleChecker, find_answers
 from tests.e2e import _life
 from tests.support.person import ShellUser
 
@@ -27,7 +27,7 @@ _ORDER = {
     "docs/operations/webhook-certificate.md": 2,
 }
 _PAGES = sorted(
-    (page for page in load_all_pages() if page.commands()),
+    (page for page in load_all_pages() if page.commands() and page.name not in UNDO_PAGES),
     key=lambda page: _ORDER.get(page.name, 0),
 )
 
