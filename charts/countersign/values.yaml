@@ -288,10 +288,11 @@ default:
   # (docs/administration/choose-protection.md).
   peopleConfirm: false
   # For how long kubectl countersign undo can restore retained volumes and recorded objects, whoever deleted or changed them. With 0s, no volumes
-  # are retained, but the objects of an approved deletion, including Secrets, can still be copied for a day.
+  # are retained, but the objects of an approved deletion, including Secrets, can still be copied for a day. Disks of own work can go sooner.
   keepDeleted: 168h
   # OnApproval retains the volumes of approved deletions and of own work. Always retains every bound volume in advance, so that its disk stays for
-  # keepDeleted whoever deletes its PVC (docs/operations/undo.md).
+  # keepDeleted whoever deletes its PVC. By default, one that its creator deletes as own work goes at most 48 hours after its creation
+  # (docs/operations/undo.md).
   retainVolumes: OnApproval
   # StorageClasses whose volumes retainVolumes: Always leaves out.
   excludedStorageClasses: []
