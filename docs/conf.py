@@ -18,7 +18,13 @@ copyright = "the authors of Countersign, Apache-2.0"  # noqa: A001  # Sphinx' na
 
 # The repository is the source, so that relative links lead where they do on GitHub. A link to a
 # file that is no page gets a copy of the file.
-include_patterns = ["*.md", "docs/**.md", "deploy/skills/**.md", "tests/README.md"]
+include_patterns = [
+    "*.md",
+    "docs/**.md",
+    "deploy/skills/**.md",
+    "tests/README.md",
+    "tests/compatibility/earlier-builds.md",
+]
 exclude_patterns = [".*", "build", "charts", "controller"]
 root_doc = "docs/README"
 

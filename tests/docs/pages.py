@@ -93,7 +93,7 @@ def make_anchor(heading: str) -> str:
 
 
 def load_all_pages() -> list[DocsPage]:
-    files = [*ROOT.glob("*.md"), *ROOT.glob("docs/**/*.md")]
+    files = [*ROOT.glob("*.md"), *ROOT.glob("docs/**/*.md"), *ROOT.glob("tests/compatibility/*.md")]
     return [DocsPage(file, file.read_text()) for file in sorted(files)]
 
 

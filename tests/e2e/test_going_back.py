@@ -1,4 +1,4 @@
-"""Tests version skew: the commands that docs/installation/earlier-builds.md requires before a rollback, and a plugin
+"""Tests version skew: the commands that tests/compatibility/earlier-builds.md requires before a rollback, and a plugin
 that knows more fields than the cluster.
 """
 
@@ -119,7 +119,7 @@ def test_one_human_can_prepare_a_rollback_by_removing_fields_that_older_versions
         assert "Check that protection works after this upgrade" in notes
         assert "kubectl patch" not in notes, "they advise weakening the environment `earlier`"
         own.api.patch(path("agentidentities", "kiro"), {"spec": {"shared": False}})
-        _life.run_documented_commands(own, "alice", "docs/installation/earlier-builds.md")
+        _life.run_documented_commands(own, "alice", "tests/compatibility/earlier-builds.md")
         assert "shared" not in own.api.get(path("agentidentities", "kiro"))["spec"]
         assert "confirmingKeys" not in own.api.get(path("reviewers", "alice"))["spec"]
         assert not newer.keys() & own.api.get(f"{ENVIRONMENTS}/prod")["spec"].keys()
