@@ -5,6 +5,7 @@ is missing or terminating, the garbage collector would delete the object again.
 """
 
 from collections.abc import Sequence
+from threading import Lock
 from typing import Final
 
 from countersign.cli.cluster.kubectl import KubectlError
@@ -38,6 +39,7 @@ class Owners:
             for uid in step.old_uids:
                 self._places[uid] = step.place
         self._namesakes: dict[tuple[str, str, str], JsonObject] = {}
+        self._read_locks: dict[tuple[str, str, str], Lock] = {}
 
     def remember(self, place: ObjectLocation, document: JsonObject) -> None:
         """Remembers that `document` is the live object at `place`. It is empty if there is none."""
@@ -82,7 +84,10 @@ class Owners:
         """Returns the live object that the reference names, or {} if it is absent or forbidden."""
         kind, name = identify_owner(reference)
         key = (namespace, kind, name)
-        if key not in self._namesakes:
+        # Steps run concurrently. Those with the same owner share one read, and one warning.
+        with self._read_locks.setdefault(key, Lock()):
+            if key in self._namesakes:
+                return self._namesakes[key]
             try:
                 self._namesakes[key] = read_owner(self._context.cluster, namespace, reference)
             except KubectlError as error:
