@@ -14,6 +14,20 @@ start with `run.py`, which outlines a run. Its work is in six folders, each of w
 All of them share the `Context` in `context.py`. Without arguments, `undo` only prints the list that
 the folder `listing` builds. `add_ons.py` has what they must know about particular operators.
 
+Besides the words that `../__init__.py` defines, these recur in all folders:
+
+- A `place` is an `ObjectLocation`: a resource, a namespace and a name. Without a name, it means the
+  whole collection. In code, a `claim` is a PVC, and a `definition` a CRD.
+- A *change* is an entry together with its body. It is `selected` if the user wants it undone, and
+  `undone` if an earlier run has done that.
+- A *step* takes one object from `live`, as it is now, to `wanted`, as it was before the selected
+  changes. Either is `{}` if there is no such object. An *obstacle* says why it cannot get there.
+- A *finding* is a failure, a warning or a hint. A run's findings are its *verdict*.
+- A run reads only a *scope* of the history, such as one namespace, and *widens* it when needed.
+- `entry.always` marks a deletion that the setting `recordDeletions: Always` has recorded, whoever
+  made it. The other, *ordinary* entries mostly record agents and approved deletions.
+- *Own work* is what an agent has recently created, and so may delete without approval.
+
 The other commands use parts of the same folders. `changes.py` plans an undo without applying it, to
 say whether each change can be undone. `discard.py` has the operator delete retained volumes, and
 `discard_history.py` deletes history entries. `unretain.py` only patches PersistentVolumes.

@@ -266,7 +266,7 @@ def _apply_and_verify(
 ) -> _Outcome:
     """Writes the plan, and reads the objects back.
 
-    Even after an error or Ctrl-C, it prints the command that reverses what it has done.
+    Even after an error or Ctrl-C, it prints the command that reverses the writes that it has saved.
     """
     terminal = context.terminal
     failed: dict[ObjectLocation, UndoStep] = {}
@@ -275,6 +275,7 @@ def _apply_and_verify(
     try:
         if plan.has_work:
             terminal.set_progress("Applying the plan ...")
+            # `apply_plan` fills `failed` as it goes, so that Ctrl-C does not lose the failures.
             unsettled = apply_plan(context, plan, journal, failed)
         terminal.set_progress("Reading the objects back ...")
         results = verify_steps(context, count_stopped_as_replaced(plan.steps), failed, unsettled)
