@@ -2,6 +2,9 @@
 
 The command deletes no disk itself. It annotates the deletion records, and the operator then gives
 their volumes the original reclaim policy back. discard_history.py deletes history entries.
+
+A volume is *released* once its PVC is gone. The setting `retainVolumes: Always` retains volumes in
+*advance* of any deletion, and each gets its own record, of the kind RELEASED, when it is released.
 """
 
 import shlex
@@ -134,6 +137,7 @@ def discard_retained_data(
     others = [record for record in records if name in record.namespaces and record not in chosen]
     others = select_executed(cluster, reader, history, others)
     entries = []
+    # `name` may mean a namespace, unless it has selected the deletion of some other object.
     if all(record.is_namespace or record.kind is RecordKind.RELEASED for record in chosen):
         entries = list_entries_of_namespace(history, name, others)
     if chosen:
@@ -172,7 +176,8 @@ def _discard_deletions(
 
     It annotates their records, and waits until the operator has given each volume its original
     reclaim policy back. That deletes the disk, unless a PVC uses it. Then it deletes the history
-    `entries`. `name` is what the user typed, or "" for `--all`. The `shared` volumes stay retained.
+    `entries`. `name` is what the user typed, or "" for `--all`. `shared` maps each volume that must
+    stay retained to the other record that still needs it.
     """
     unshared = {volume: retained[volume] for volume in retained if volume not in shared}
     volumes = _select_volumes(unshared, chosen, is_all=not name)
@@ -269,19 +274,22 @@ def _select_records(
     """
     disks = [disk for disk in list_disks(records, volumes) if not disk.is_bound]
     released = find_released_records(records, name)
+    # A PVC's name. If the PVC was deleted several times, the user must choose one of its disks.
     if any(name == record.display_name for record in released):
         candidates = [disk for disk in disks if disk.claim == name]
         if candidates:
             now = SystemClock().now()
             return [choose_disk(terminal, candidates, "discard", now, may_ask=may_ask).record]
+    # A deletion's name selects only the newest deletion with that name.
     for note in describe_older_deletions(name, executed[1:]):
         terminal.print_line(note)
     if executed:
         return [executed[0]]
-    if released:
+    if released:  # The name of a released volume, of its record, or of its namespace.
         return released
     if read_advance_retention(volumes.get(name, {})) is None:
         return []
+    # A volume that is retained in advance, but has no record of its own to discard. Say why not.
     for disk in disks:
         if disk.name == name:
             check_has_own_record(disk, "discard")
@@ -330,7 +338,7 @@ def _select_volumes(
         is_released = volume.phase != "Bound"
         has_own_retain_policy = volume.saved and volume.original_policy == "Retain"
         if is_released and (volume.has_another_pvc or has_own_retain_policy):
-            continue  # It stays on Retain.
+            continue  # The operator leaves such a volume on Retain, so its disk is not deleted.
         if volume.advance:  # `retainVolumes: Always` retains it.
             is_selected = is_released and (name, volume.claim_uid) in listed
         else:

@@ -22,8 +22,9 @@ def list_entries_of_namespace(
 ) -> list[HistoryEntry]:
     """Returns the entries of the namespace `name` that the `remaining` deletions do not need.
 
-    The list is empty if `name` is also the name of a change, or of another cluster-scoped object
-    that an agent has changed. `history` must be the result of `read_history_of_names` for `name`.
+    The list is empty if `name` may also mean a change, or a cluster-scoped object that an agent has
+    changed. An object that only `recordDeletions: Always` has copied (`is_cluster_copy`) does not
+    count. `history` must be the result of `read_history_of_names` for `name`.
     """
     history.check_readable()
     entries = []
@@ -73,8 +74,8 @@ def discard_history_entries(
 def _list_objects_of_definitions(
     reader: HistoryReader, history: History, entries: Sequence[HistoryEntry]
 ) -> list[HistoryEntry]:
-    """Returns the copies that were made when one of the entries deleted a CRD."""
-    uids = {entry.uid for entry in entries if entry.object_count}
+    """Returns the entries of the custom resources that went with a CRD among the `entries`."""
+    uids = {entry.uid for entry in entries if entry.object_count}  # Only CRDs have a count.
     if not uids:
         return []
     stored = reader.widen(history, EVERYTHING).list_stored_entries(EVERYTHING)
@@ -121,6 +122,7 @@ def delete_entries(
         if entry.sealed:
             resources.append("secrets")
         for resource in resources:
+            # The option changes nothing, but lets admission tell `discard` from a cleanup job.
             path = f"{reader.store.root}/{resource}/{entry.name}?{DISCARD_OPTION}=false"
             try:
                 cluster.send_raw_request("delete", path)

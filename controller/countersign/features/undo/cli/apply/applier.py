@@ -136,14 +136,16 @@ def _apply_stages(
     steps: Sequence[UndoStep],
     namespaces: Mapping[str, str],
 ) -> None:
-    """Applies the steps stage by stage. Of several steps for one object, it applies the last."""
+    """Applies the steps stage by stage."""
+    # An object that was deleted for a replacement has two steps. The later one, its creation, wins.
     steps = list({step.place: step for step in steps}.values())
     for stage, planned in split_into_batches(steps):
         batch = writer.drop_failed(planned)
         failed = list(writer.failed.values())
         failed_claims = [step for step in failed if step.is_claim]
         for step in batch:
-            # A replaced workload was running without the restrictions that have failed.
+            # Only a failed PVC holds back a workload that we have deleted for a replacement. If a
+            # NetworkPolicy could not be restored, say, the workload was already running without it.
             is_replaced = step.place in writer.replacements.missing
             if missing := find_missing_prerequisite(step, failed_claims if is_replaced else failed):
                 writer.fail(step, missing)
@@ -158,7 +160,10 @@ def _apply_stages(
 
 
 def _list_claims_of(workloads: Sequence[UndoStep], steps: Sequence[UndoStep]) -> list[UndoStep]:
-    """Returns the steps that restore the workloads' PVCs, or they would create empty ones."""
+    """Returns the steps that restore the workloads' PVCs, so that no workload gets an empty one.
+
+    A REPLACE becomes a RESTORE, since `delete_newer_claims` has deleted the PVC to be replaced.
+    """
     claims = []
     for step in steps:
         if step.is_claim and any(may_use_claim(user.wanted, step.place) for user in workloads):
@@ -202,7 +207,7 @@ def _require_namespaces(
 ) -> None:
     """Fails each step that would restore an object outside the usable `namespaces`.
 
-    If one of the plan's deletion records lacks a namespace, the whole undo stops instead.
+    If a namespace of one of the plan's deletion records is unusable, the whole undo stops instead.
     """
     for record in plan.records:
         if any(name not in namespaces for name in record.namespaces):

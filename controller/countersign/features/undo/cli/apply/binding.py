@@ -56,8 +56,9 @@ def delete_newer_claims(
         for step in group:
             writer.fail(step, *error.reasons)
         return []
-    # A StatefulSet creates a deleted PVC again at once, and that PVC must find the old volume free.
-    # But a newer PVC without a volume would take it just before its own deletion.
+    # Free the old volumes before deleting: a StatefulSet creates a deleted PVC again at once, and
+    # that PVC must find its old volume free. The exception is a newer PVC that has no volume yet.
+    # It would bind the freed volume itself, just before we delete it.
     bound = [step for step in group if needs_old_volume(step) and get_volume_name(step.live)]
     if bound:
         _free_old_volumes(context, bound, namespaces)
@@ -127,6 +128,7 @@ def restore_claims(
         return read_live_objects(cluster, (claim.place for claim in writer.drop_failed(claims)))
 
     _free_old_volumes(context, claims, namespaces)
+    # The PVC of a BIND step exists already, and only waits for its volume.
     writer.apply([claim for claim in claims if claim.action is not UndoAction.BIND])
     _wait_for_operator(
         context,
@@ -139,7 +141,7 @@ def restore_claims(
         if is_deleted(live[claim.place]):
             writer.fail(claim, NoteReason.DELETED_AGAIN.of())
         elif get_volume_name(bound.get(claim.place)) != get_volume_name(claim.wanted):
-            # A controller has created the PVC first.
+            # A controller has created the PVC before us, and it has got another volume.
             writer.fail(claim, NoteReason.BOUND_ELSEWHERE.of())
 
 

@@ -60,7 +60,7 @@ def build_creation(step: UndoStep, owners: Sequence[JsonObject]) -> Json:
 def build_update(step: UndoStep) -> JsonObject:
     """Returns the document that updates the live object in a REVERT or a REPLACE.
 
-    For a REPLACE, that has the old contents, labels and annotations. The rest of the metadata, and
+    A REPLACE writes the old contents, labels and annotations. The rest of the metadata, and
     Countersign's own labels and annotations, keep their live values.
     """
     if step.action is UndoAction.REVERT:
@@ -80,9 +80,9 @@ def build_update(step: UndoStep) -> JsonObject:
 def set_old_status(step: UndoStep, live: Json) -> None:
     """Puts the old status into `live`, but keeps any conditions that `live` has.
 
-    If a controller has written a status since the restore, that is the true one, and nothing is
-    changed. An object that was created paused always gets the old status, since its controller
-    waits for it.
+    A status that a controller has written since the restore is the true one, and stays. It is
+    overwritten only if the object was created paused, since its controller waits for the old one.
+    Kinds that add_ons.py marks with `omits_status`, such as SealedSecrets, are never changed.
     """
     if any(add_on.omits_status for add_on in find_add_ons(step.place, step.wanted)):
         return
@@ -104,7 +104,7 @@ def hand_over(step: UndoStep, live: Json) -> None:
     earlier = [get_list(change.body, "managedFields") for change in step.changes]
     current = get_list(metadata, "managedFields")
     managers = restore_field_managers(current, earlier, UNDO_FIELD_MANAGER)
-    if step.recreates:
+    if step.recreates:  # The copy's managers come last, so they win over live ones of the same key.
         old = get_list(step.wanted, "metadata", "managedFields")
         managers += [manager for manager in old if get_string(manager, "subresource") != "status"]
     by_key = {get_field_manager_key(manager): manager for manager in managers}

@@ -2,6 +2,10 @@
 
 For example, if the user's roles do not allow them to restore a PVC, its step is skipped, and so is
 that of the deleted StatefulSet that uses it. Other steps stay. The functions raise KubectlError.
+
+Besides writing its object, a step may have to save the live version in the history, and to annotate
+a deletion record. The annotation has the operator free retained volumes, or revoke the approval of
+the deletion, so that its requester cannot delete again (records.py).
 """
 
 from collections.abc import Iterator, Mapping, Sequence
@@ -77,7 +81,8 @@ def _list_requirements(
     for step in plan.steps:
         is_recreated = step.place in recreated
         requirements = []
-        if NoteReason.CLAIM_TAKEN in step.note_reasons:  # Its remedy, --replace, deletes the PVC.
+        if NoteReason.CLAIM_TAKEN in step.note_reasons:
+            # A newer PVC has the name. We would advise --replace, which has to delete that PVC.
             obstacle = NoteReason.MAY_NOT_REPLACE.of()
             requirements.append(_Requirement(build_permission("delete", step.place), obstacle))
         elif step.writes or is_recreated:
@@ -91,9 +96,10 @@ def _list_requirements(
 def _find_approvals(
     context: Context, selection: Selection, plan: Plan
 ) -> dict[ObjectLocation, list[DeletionRecord]]:
-    """Returns, for each written object, the records whose approvals must end with that write.
+    """Returns, for each written object, the records whose approvals must be revoked first.
 
-    An approval must end if the step undoes its deletion, or if it allows deleting the object again.
+    An approval must be revoked if the step undoes the approved deletion, or if it still allows
+    deleting the live object or its namespace.
     """
     approved = [record for record in plan.records if record.kind is RecordKind.APPROVED]
     writes = [step for step in plan.steps if step.writes]
@@ -107,7 +113,8 @@ def _find_approvals(
     approvals = {}
     for step in writes:
         records = [record for record in approved if _is_part_of(step, record)]
-        if selection.kind is SelectionKind.DELETION:  # The other steps only serve that deletion.
+        # If the user has named one deletion, every step is in the plan only to restore it.
+        if selection.kind is SelectionKind.DELETION:
             records = list(approved)
         for uid in (get_uid(step.live), namespaces.get(step.place.effective_namespace)):
             if uid:
@@ -134,7 +141,7 @@ def _require_writing(
         verbs = ["create"]
     elif step.action is UndoAction.DELETE:
         verbs = ["delete"]
-    elif step.action is UndoAction.BIND:
+    elif step.action is UndoAction.BIND:  # The PVC exists, and only waits for its volume.
         verbs = []
     for verb in verbs:
         permission = build_permission(verb, step.place)
@@ -152,7 +159,9 @@ def _require_saving(
     permissions = [Permission("create", "", "configmaps", history)]
     if must_store_history_in_secret(step.place):
         permissions.append(Permission("create", "", "secrets", history))
-    if is_recreated:  # Finding its dependents lists every kind. Most roles may not list Secrets.
+    if is_recreated:
+        # The object's dependents are saved too, and finding them takes a list of every kind. Only
+        # Secrets are checked here, since most roles may not list them.
         permissions.append(Permission("list", "", "secrets", step.place.namespace))
     for permission in permissions:
         yield _Requirement(permission, NoteReason.MAY_NOT_SAVE.of(permission.describe()))
@@ -177,12 +186,13 @@ def _skip_denied(
     writes = {step.place for step in steps if step.writes}
     obstacles = {place: note for place, note in denials.items() if place in writes}
     group = [step.place for step in list_replaced_with_claims(steps)]
-    # A denial for one of the group applies to all. The PVCs come last, and theirs is preferred.
+    # One denial stops the whole group. To quote a PVC's denial, search from the end: PVCs are last.
     if notes := [denials[place] for place in reversed(group) if place in denials]:
         obstacles = dict.fromkeys(writes.intersection(group), notes[0]) | obstacles
     all_steps = []
     for step in skip_with_whole_upgrades(steps, obstacles):
         if NoteReason.CLAIM_TAKEN in step.note_reasons and step.place in denials:
+            # The step is skipped already. Add that --replace would not help this user.
             all_steps.append(step.skip(*step.obstacles, denials[step.place]))
         else:
             all_steps.append(step)
@@ -205,15 +215,13 @@ def _skip_dependents(steps: Sequence[UndoStep]) -> list[UndoStep]:
 def _keeps_record(
     record: DeletionRecord, plan: Plan, steps: Sequence[UndoStep], denied: set[Permission]
 ) -> bool:
-    """Whether the plan keeps the record, once its steps have been reduced to `steps`.
-
-    If the user may not end an approval, and no step has an obstacle, the record stays, so that
-    `check_permission` (records.py) reports the denial. A record that they may annotate is dropped
-    only if some permission was denied, and all of the record's writes are skipped.
-    """
+    """Whether the run should still annotate the record. `steps` are the plan's, after skipping."""
     if _permission_to_annotate(record) in denied:
+        # The user must learn that they cannot revoke an approval. If no step has an obstacle to
+        # report, keep the record, so that `check_permission` (records.py) fails on it.
         is_open = record.kind is RecordKind.APPROVED and not record.restoring_into
         return is_open and not any(step.obstacles for step in steps)
+    # Leave the record alone if the user lacks permissions, and none of its objects is restored.
     had_writes = any(step.writes and _is_part_of(step, record) for step in plan.steps)
     has_writes = any(step.writes and _is_part_of(step, record) for step in steps)
     has_lost_all_writes = had_writes and not has_writes

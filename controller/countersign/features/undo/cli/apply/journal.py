@@ -72,6 +72,7 @@ class _Draft(NamedTuple):
 class _FinishedChange(NamedTuple):
     entry_name: str
     open_fields: list[str]
+    """The fields that could not be reverted, as when somebody else has changed them since."""
 
 
 class UndoJournal:
@@ -128,7 +129,8 @@ class UndoJournal:
         drafts = []
         unsaved = set()
         for step, operation, new_object in writes:
-            if alteration := get_alteration(step.live):  # Decoding has changed the object.
+            # An object that we could not decode exactly, such as a very deep one, has no true copy.
+            if alteration := get_alteration(step.live):
                 unsaved.add(step.place)
                 self.fault = alteration
             elif body := build_history_entry_body(operation, step.place, step.live, new_object):
@@ -176,6 +178,7 @@ class UndoJournal:
         if not (unmarked and self._store.is_on):
             return True
         packed = compress_body({"undone": unmarked})
+        # This entry is about no object, so its header names the run instead.
         place = ObjectLocation("", "v1", "configmaps", namespace="", name=self.name)
         entry = self._build_history_entry(place, UPDATE, steps, len(packed))
         config_map = self._build_entry_config_map(entry, steps[0], packed)
@@ -185,7 +188,8 @@ class UndoJournal:
     def _list_deletions_of_bound_claims(self, steps: Sequence[UndoStep]) -> Iterator[str]:
         """Yields the names of the entries that record the deletion of a PVC that is back.
 
-        If the PVC's copy came from its volume, its step lacks that entry. The volume links the two.
+        A PVC may be restored from the operator's copy, which is saved with its volume. Its step
+        then lacks the history's entry, so this looks for one with the same PVC and volume names.
         """
         volumes = {}
         for step in steps:
@@ -217,6 +221,7 @@ class UndoJournal:
     def _build_entry_config_map(
         self, entry: HistoryEntry, step: UndoStep, compressed_body: bytes
     ) -> Json:
+        # The entry takes over the protected environments from one of the entries that it undoes.
         undone = [self._stored.get(change.entry.name) for change in step.changes]
         environments = max((stored.environments for stored in undone if stored), default="")
         config_map = build_entry_config_map(entry, compressed_body, environments, {})
@@ -229,7 +234,7 @@ class UndoJournal:
     ) -> Json:
         labels = {LABEL_RUN: self.name}
         if get_string(step.live, "metadata", "labels", "owner") == HELM_LABELS["owner"]:
-            labels.update(HELM_LABELS)
+            labels.update(HELM_LABELS)  # Controllers' caches skip Helm's large Secrets by this.
         return build_secret_for_entry_body(entry_config_map, compressed_body, labels)
 
     def _create_objects(self, resource: str, documents: Sequence[Json]) -> Mapping[str, JsonObject]:
@@ -266,5 +271,5 @@ def _list_finished_changes(step: UndoStep) -> Iterator[_FinishedChange]:
     for change in step.changes:
         names = map(format_field_path, list_unreverted_fields(change))
         open_fields = [name for name in names if name in step.open_fields]
-        if change.entry.uid:
+        if change.entry.uid:  # The operator's copies have no UID here, and no entry to mark.
             yield _FinishedChange(change.entry.name, open_fields)

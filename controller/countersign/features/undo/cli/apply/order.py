@@ -38,9 +38,12 @@ class Stage(Enum):
     DELETIONS_AND_DEFINITIONS = auto()
     """New objects are deleted, and CRDs are restored."""
     PAUSED_OWNERS_OF_SECRETS = auto()
-    """Objects such as KafkaUsers, whose controller deletes a Secret without them (add_ons.py)."""
+    """Strimzi deletes a Secret whose KafkaUser is absent, so the KafkaUser is restored first.
+
+    An annotation pauses it, so that Strimzi generates no new Secret meanwhile (add_ons.py).
+    """
     SECRETS = auto()
-    """Secrets precede the owners and Ingresses that would get new passwords and keys."""
+    """Secrets precede their owners and Ingresses, whose controllers would generate new values."""
     CONFIGURATION = auto()
     """Whatever has no other stage: ConfigMaps, Ingresses, ServiceAccounts, Services, roles."""
     GRANTS = auto()
@@ -82,8 +85,9 @@ def find_stage(step: UndoStep) -> Stage:
 def split_into_batches(steps: Iterable[UndoStep]) -> Iterator[tuple[Stage, list[UndoStep]]]:
     """Yields batches in the order of writing. The steps of one batch may run concurrently.
 
-    Within a stage, parts come before their owners, the deepest first. A *part* is an owned custom
-    resource that had a finalizer not known to be harmless, like a Crossplane composite's database.
+    A *part* is a custom resource without which its owner must not return, such as the database of a
+    Crossplane composite. Within a stage, parts come before their owners: `part_of` has a part's
+    direct and indirect owners, so the step with the most of them is first (plan/controllers.py).
     """
 
     def rank(step: UndoStep) -> tuple[int, int]:
@@ -96,16 +100,9 @@ def split_into_batches(steps: Iterable[UndoStep]) -> Iterator[tuple[Stage, list[
 def find_missing_prerequisite(step: UndoStep, failed: Sequence[UndoStep]) -> StepNote | None:
     """Returns why the step must be skipped because of the `failed` steps, or None if it can go on.
 
-    1. The namespace or the CRD of its object is absent, and could not be restored.
-    2. A PVC that its object may use could not be restored, so its pods would lack their data.
-    3. Something that restricts the pods in its namespace, such as a NetworkPolicy, is absent and
-       could not be restored.
-    4. A part of its object, such as a composite's database, is absent and could not be restored.
-
-    Rules 2 to 4 apply only if the step creates a workload, or a custom resource, whose operator
-    may start pods. An object that is not in the plan, as with `--except`, holds nothing back.
+    An object that is not in the plan, as with `--except`, holds nothing back.
     """
-    # 1.
+    # Every object needs its CRD and its namespace.
     for other in failed:
         is_absent_definition = other.place.qualified_resource == DEFINITIONS and not other.live
         if is_absent_definition and other.place.name == step.place.qualified_resource:
@@ -113,19 +110,20 @@ def find_missing_prerequisite(step: UndoStep, failed: Sequence[UndoStep]) -> Ste
         is_absent_namespace = other.place.is_namespace and not other.live
         if is_absent_namespace and other.place.name == step.place.namespace and not step.live:
             return NoteReason.NO_NAMESPACE.of()
+    # The other rules are for creating a workload or a custom resource, since both may start pods.
     starts_pods = find_stage(step) in (Stage.CUSTOM_RESOURCES, Stage.WORKLOADS)
     if step.action is not UndoAction.RESTORE or not starts_pods:
         return None
     not_restored = [other for other in failed if other.recreates]
-    # 2.
+    # Without their PVCs, the pods would lack their data.
     if claims := _name_claims_used_by(step, not_restored):
         return NoteReason.NO_DATA.of(claims)
-    # 3.
+    # The pods must not run without their namespace's restrictions, such as a NetworkPolicy.
     for other in not_restored:
         is_absent_here = other.place.namespace == step.place.namespace and not other.live
         if is_absent_here and find_stage(other) is Stage.POD_RESTRICTIONS:
             return NoteReason.UNRESTRICTED.of(other.place)
-    # 4.
+    # An owner must not return without its parts.
     uids = step.old_uids
     for other in not_restored:
         is_part = bool(other.part_of & uids)

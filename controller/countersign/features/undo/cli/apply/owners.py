@@ -33,7 +33,7 @@ class Owners:
         self._context = context
         self._live_at_start = {step.place: step.live for step in steps}
         self._current = dict(self._live_at_start)
-        # An owner counts even if an earlier run has restored it.
+        # Steps that write nothing count too, since an earlier run may have restored the owner.
         self._places: dict[str, ObjectLocation] = {}
         for step in steps:
             for uid in step.old_uids:
@@ -64,18 +64,18 @@ class Owners:
         If the old owner has a step, that is whatever has its name now. Otherwise it is the
         *namesake*, the live object of the same kind and name, but only if that has the old UID.
 
-        With `--replace`, a PVC has two more rules. It accepts a namesake with another UID, such as
-        a recreated database, if that owns the newer PVC, or if there is no newer PVC. And it never
-        gets a Pod or a Job as its owner: these are short-lived, and it would be deleted with them.
+        With `--replace`, a PVC also accepts a namesake with another UID, if the namesake owns the
+        *newer* PVC that is being replaced. For example, somebody has recreated a deleted database,
+        which has got an empty PVC. The restored PVC then belongs to that new database.
         """
         replaces_claim = step.is_claim and self._context.options.replace
         if replaces_claim and identify_owner(old).kind in _SHORT_LIVED:
-            return {}
+            return {}  # The PVC would soon be deleted with that Pod or Job.
         uid = get_string(old, "uid")
         if uid in self._places:
             return self._current[self._places[uid]]
         namesake = self._read_namesake(step.place.namespace, old)
-        # The newer PVC is already gone if an interrupted run has deleted it.
+        # If there is no newer PVC, any namesake will do: an interrupted run may have deleted it.
         newer = self._live_at_start.get(step.place)
         is_successor = replaces_claim and (not newer or get_uid(namesake) in get_owner_uids(newer))
         return namesake if is_successor or get_uid(namesake) == uid else {}

@@ -18,8 +18,9 @@ from countersign.kube.document import Json, copy_json, get_list, get_mapping, ge
 def explain_denied_pods(cluster: KubectlClient, step: UndoStep) -> StepNote | None:
     """Returns an obstacle if the step would exchange a live workload's pods for denied ones.
 
-    A dry run of one pod decides. If that fails for another reason, a revert goes on. A replacement
-    then stops if the workload gets a warning, although a namespace may warn of more than it denies.
+    It creates one such pod in a dry run. That may fail before Pod Security has judged the pod, as
+    when the user may not create pods. A revert then goes on. A replacement stops if Pod Security
+    warns about the workload itself, although a namespace may warn of more than it denies.
     """
     is_workload = step.place.qualified_resource in WORKLOADS
     if not (is_workload and get_mapping(step.live, "spec").get("replicas", 1)):

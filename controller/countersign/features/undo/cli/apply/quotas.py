@@ -54,4 +54,4 @@ def _measure(live: JsonObject, resource: str) -> float:
         return len([port for port in get_list(live, "spec", "ports") if "nodePort" in port])
     if name == "services.loadbalancers":
         return 0  # A Service with a load balancer is never deleted for a replacement.
-    return 1
+    return 1  # The other resources count objects, such as `count/secrets`.

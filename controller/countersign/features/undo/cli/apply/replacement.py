@@ -45,7 +45,7 @@ class Replacements:
         self._journal = journal
         self._owners = owners
         self.missing: dict[ObjectLocation, UndoStep] = {}
-        """The step that creates each deleted object, until an object has its name again."""
+        """The objects that we have deleted and that are not back yet, with steps to create them."""
 
     def prepare(self, steps: Sequence[UndoStep]) -> list[UndoStep]:
         """Checks the replacement, saves the live objects, and returns steps that delete them.
@@ -74,14 +74,15 @@ class Replacements:
         return deletions
 
     def delete(self, deletions: Sequence[UndoStep]) -> None:
-        """Deletes the live objects, beginning with any whose deletion a dry run denies.
+        """Deletes the live objects, one after the other. Raises KubectlError.
 
-        That denial then stops the others before anything is deleted. The denied deletion is really
-        sent, since a dry run opens no change request. Raises KubectlError.
+        If a dry run denies one of the deletions, that one is sent first, and its error stops the
+        rest before anything is deleted. It is sent for real because it may need an approval, and
+        Countersign opens no change request for a dry run.
         """
         ordered = list(deletions)
         if len(deletions) > 1:
-            ordered.sort(key=self._may_delete)
+            ordered.sort(key=self._may_delete)  # False sorts first.
 
         def delete_all() -> None:
             for step in ordered:
@@ -114,6 +115,7 @@ class Replacements:
             raise UnsafeReplacementError(deletions[0], reason) from None
         for step in deletions:
             owned.pop(step.place, None)
+        # A dependent has no step in the plan. To be saved, it borrows the first deletion's.
         dependents = [deletions[0]._replace(place=place, live=owned[place]) for place in owned]
         if claims := [step.place.namespaced_name for step in dependents if step.is_claim]:
             raise UnsafeReplacementError(deletions[0], NoteReason.LOSES_CLAIMS.of(claims))

@@ -10,7 +10,7 @@ from countersign.features.undo.history.entry import UNDO_FIELD_MANAGER, ObjectLo
 from countersign.kube.document import Json, JsonObject, copy_json, get_mapping, get_string
 
 MAX_ATTEMPTS: Final = 8
-"""How often a write is repeated after a conflict."""
+"""The limit on the attempts at a write that keeps meeting conflicts."""
 _QUERY: Final = f"?fieldManager={UNDO_FIELD_MANAGER}"
 
 
@@ -70,7 +70,11 @@ def edit_object(
 
 
 def delete_object(cluster: KubectlClient, step: UndoStep, *, dry_run: bool = False) -> None:
-    """Deletes the version that was saved. If it has changed since, the error is a conflict."""
+    """Deletes `step.live`. It is no error if the object is gone already.
+
+    The request fails with a conflict if another object has the name by now. Except for a PVC or in
+    a dry run, it also does if the object has changed, since the history lacks that newer version.
+    """
     saved = {key: get_string(step.live, "metadata", key) for key in ("uid", "resourceVersion")}
     # A PVC may have changed because its owner was just deleted. Its data is safe in its volume.
     if step.is_claim or dry_run:

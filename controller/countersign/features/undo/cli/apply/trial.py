@@ -153,7 +153,7 @@ class _Trial:
     def _try_update(self, step: UndoStep) -> None:
         if denial := explain_denied_pods(self._cluster, step):
             if any(changes_pod_security(other, step) for other in self._list_writes()):
-                self.untried.add(step.place)
+                self.untried.add(step.place)  # The plan also changes the namespace's level.
             else:
                 self._fail(step, denial)
             return
@@ -169,7 +169,8 @@ class _Trial:
 
     def _may_succeed_in_real_run(self, step: UndoStep, error: KubectlError) -> bool:
         """Whether the plan's other writes may prevent the error that the dry run has met."""
-        if error.is_conflict:  # The name is not free yet, or the real run plans the step again.
+        # The real run waits for a terminating object to go, and plans a changed one again.
+        if error.is_conflict:
             return True
         others = [other for other in self._list_writes() if other.place != step.place]
         if error.is_not_found:  # Another step may restore what is missing, such as the CRD.

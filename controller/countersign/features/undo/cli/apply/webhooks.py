@@ -42,7 +42,7 @@ from countersign.kube.document import JsonObject, get_string_map
 from countersign.kube.words import format_truncated_list
 
 _MAX_LISTED: Final = 3
-# The API server gives these failures no reason of their own.
+# Only its message shows that the API server could not call a webhook or an APIService.
 _CALL_FAILURES: Final = ("failed calling webhook", "conversion webhook for", "unable to handle")
 
 
@@ -58,8 +58,8 @@ def list_restored_callbacks(steps: Iterable[UndoStep]) -> list[Callback]:
 def select_late_steps(steps: Sequence[UndoStep], callbacks: Sequence[Callback]) -> list[UndoStep]:
     """Returns the steps that must wait until the webhooks answer.
 
-    What a webhook may need in order to run never waits. If a webhook intercepts any other step,
-    all the other steps wait, so that they keep their order among each other.
+    The objects that a webhook's pods may need never wait. If a webhook intercepts even one of the
+    remaining steps, all of them wait, so that they keep their order among each other.
     """
     backend_namespaces = {callback.service.namespace for callback in callbacks}
     others = [step for step in steps if not _may_webhook_need(step, backend_namespaces)]
@@ -106,7 +106,7 @@ def find_missing_backend(
 
 
 def _read_services(cluster: KubectlClient, webhooks: Sequence[UndoStep]) -> LiveObjects:
-    """Reads the Services that the webhooks call, for those that the plan creates again."""
+    """Reads the Services of the deleted webhooks that the plan creates again."""
     callbacks = list_restored_callbacks(step for step in webhooks if step.recreates)
     return try_reading_live_objects(cluster, (callback.service for callback in callbacks))
 
@@ -146,6 +146,7 @@ def _list_selected_workloads(
         if not is_workload or step.place.namespace != place.namespace:
             continue
         labels = get_string_map(step.wanted or step.live, "spec", "template", "metadata", "labels")
+        # A workload that could not be read may have any labels.
         if selector and (step.has_read_failed or selector.items() <= labels.items()):
             selected.add(step.place)
     return selected
@@ -158,7 +159,7 @@ def wait_for_answers(
 
     The steps are tried in either case, and the verdict names a webhook that has stayed silent.
     """
-    probes: dict[ObjectLocation, UndoStep] = {}
+    probes: dict[ObjectLocation, UndoStep] = {}  # For each Service, a step to test it with.
     for callback in callbacks:
         for step in steps:
             if _intercepts(callback, step):

@@ -119,7 +119,7 @@ class Writer:
                 self.fail(step, denial)
 
     def wait_for_free_names(self, steps: Sequence[UndoStep]) -> list[UndoStep]:
-        """Waits until the terminating objects are gone whose names the steps need for a restore.
+        """Waits for terminating objects to go, so that the steps can restore their names.
 
         A step fails if its object is still there after two minutes. Returns the steps that have
         not failed. Those that have waited now have an empty `live`.
@@ -154,8 +154,8 @@ class Writer:
     def find_unsettled_secrets(self) -> set[ObjectLocation]:
         """Returns the written Secrets that a controller may still change.
 
-        Those are the replaced ones, and the restored ones that had an owner. A restored token is
-        not among them, since it always gets a new value.
+        A Secret counts if it was replaced, or if it was restored and had an owner. A restored
+        ServiceAccount token does not count, since it always gets a new value.
         """
         secrets = set()
         for place, (step, _) in self._written.items():
@@ -195,11 +195,12 @@ class Writer:
         run_concurrently(*(partial(finish_and_count, *pair) for pair in self._written.values()))
 
     def _has_created(self, step: UndoStep, written: JsonObject) -> bool:
-        """Whether this undo, or the interrupted one that it finishes, has created the object."""
-        if NoteReason.GETS_OWNER in step.note_reasons:
+        """Whether `undo` has created the object, and has yet to record that in the history."""
+        if NoteReason.GETS_OWNER in step.note_reasons:  # It existed, and only gets its owner back.
             return False
-        if step.action is UndoAction.FINISH:
+        if step.action is UndoAction.FINISH:  # The interrupted run may have recorded it already.
             return step.recreates and not self._journal.has_history_entry(get_uid(written))
+        # A step without changes creates a bare namespace (applier.py), which is not recorded.
         return bool(step.changes) and get_uid(written) != get_uid(step.live)
 
     def _save(self, steps: Sequence[UndoStep]) -> list[UndoStep]:
@@ -250,7 +251,7 @@ class Writer:
         Somebody else has written the object first, or a retried request was stored after all. The
         new step is applied only if it has the same action, or is a REPLACE or a FINISH. Otherwise
         nothing is written, and reading the object back judges the result (verify/steps.py).
-        The step fails if it raises a question that the user has not answered.
+        If the new step may do harm (its `question`) that the user has not accepted, it fails.
         """
         try:
             live = get_object_or_empty(self._cluster, step.place.api_path)
@@ -258,10 +259,10 @@ class Writer:
             self.fail(step, NoteReason.ERROR.of(str(error)))
             return
         self._remember(step.place, live)
-        if not step.changes:
+        if not step.changes:  # It was to create a bare namespace, and any namespace will do.
             return
         created = step.action is UndoAction.DELETE
-        replace = self._options.replace and not step.is_claim
+        replace = self._options.replace and not step.is_claim  # Only binding.py replaces PVCs.
         again = plan_undo_step(
             step.changes, live, created=created, replace=replace, exempt=self._exempt
         )
@@ -361,8 +362,8 @@ class Writer:
     def _finish_object(self, step: UndoStep, written: JsonObject) -> None:
         """Adds the ownerReferences that the object still lacks, and restores its field managers.
 
-        An object may have been created before its owner. If that owner's step has failed, and it
-        has no other owner, the object keeps our field manager, so the next run finishes it.
+        An object may have been created before its owner. If the owner's step has failed, and the
+        object has no other owner, it keeps our field manager, so that the next run finishes it.
         """
         owners = []
         try:
@@ -379,6 +380,7 @@ class Writer:
                 )
             edit_object(self._cluster, step.place, written, partial(hand_over, step))
         except (KubectlError, *MALFORMED_DATA_ERRORS) as error:
+            # The step fails only if the error leaves the object without its owner, or paused.
             is_gone = isinstance(error, KubectlError) and error.is_not_found
             is_unfinished = (owners and not get_owner_uids(written)) or is_created_paused(step)
             if is_unfinished and self._was_deleted(step.place, written):
@@ -396,7 +398,7 @@ class Writer:
         return any(place in self.failed for place in self._owners.list_places(step))
 
     def _was_deleted(self, place: ObjectLocation, written: JsonObject) -> bool:
-        """Whether a live read shows that the written object is gone. An error 404 does not."""
+        """Whether a new read shows that the object is gone. A write's error 404 is no proof."""
         live = try_reading_live_objects(self._cluster, [place])[place]
         if isinstance(live, Present):
             return get_uid(live.document) != get_uid(written)
@@ -430,15 +432,15 @@ def explain_error(error: KubectlError) -> StepNote:
     """Returns the obstacle for a request that has failed."""
     if error.is_rbac_denial:
         return NoteReason.FORBIDDEN.of(error.answer.splitlines()[-1])
-    # Without the object's name, all that one quota or policy denies have the same sentence.
+    # Cut off the object's name, so that the report can group all that one quota or policy denies.
     return NoteReason.ERROR.of(re.sub(r'^.*?" is forbidden: ', "", str(error)))
 
 
 def needs_recreation(step: UndoStep, error: KubectlError) -> bool:
     """Whether an update has failed for an immutable field, and the object may be deleted instead.
 
-    A policy's denial has the same code, but names no field. Deleting a Service would release the
-    address of its load balancer.
+    The error must name a field, since an admission policy's denial can have the same HTTP status.
+    A Service with a load balancer is never deleted, because that would release its address.
     """
     if step.action is not UndoAction.REPLACE or is_load_balancer(step.live):
         return False

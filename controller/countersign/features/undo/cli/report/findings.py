@@ -1,6 +1,6 @@
 """Prints how an undo has gone: its findings, one line that sums it up, and what to do next.
 
-A *finding* is a failure or a warning, and its *remedy* is what the user can do (verify/verdict.py).
+A finding's *remedy* is what the user can do. Its `rerun` is the command to run afterwards, if any.
 """
 
 from collections import defaultdict
@@ -50,7 +50,7 @@ def _get_inline_remedy(finding: UndoFinding) -> str:
 
 
 def print_who_can_do_more(terminal: Terminal, plan: Plan) -> None:
-    """Says before the user confirms that an administrator could do more. The command comes last."""
+    """Tells the user, before they confirm, if an administrator could undo more than they may."""
     reasons = []
     for step in plan.steps:
         reasons += [note.reason for note in step.obstacles]
@@ -91,6 +91,7 @@ def print_verdict(
     terminal: Terminal, selection: Selection, plan: Plan, verdict: UndoVerdict
 ) -> None:
     """Prints the line that sums up a real run, and says if the named deletion is restored."""
+    # NOT_COMPARED: a newer object has a deleted one's name, and there is no copy to compare with.
     is_in_doubt = verdict.failures or verdict.select(FindingReason.NOT_COMPARED)
     is_anything_back = verdict.restored or verdict.unchanged
     if selection.kind is SelectionKind.DELETION and is_anything_back and not is_in_doubt:
@@ -117,6 +118,7 @@ def _sum_up(counts: dict[str, int], verdict: UndoVerdict) -> str:
     totals = ", ".join(f"{count} {what}" for what, count in counts.items() if count)
     totals = totals or "no object to restore"
     reasons = {finding.reason for finding in verdict.failures}
+    # These three explain steps that the counts already show as not undone.
     reasons -= {FindingReason.NOT_UNDONE, FindingReason.STUCK, FindingReason.NO_SERVICE}
     if reasons.difference(NEED_REASONS, [FindingReason.READ_FAILED, FindingReason.MAY_BE_MISSED]):
         return f"{totals}. Something stays lost (see above)"

@@ -1,7 +1,7 @@
 """Prints what `undo` is about to do, so that the user can check it before they confirm.
 
 Objects are sorted by namespace, kind and name, and not in the order of writing (apply/order.py).
-A table of over `_MAX_ROWS` rows only counts each namespace's plain restores, except in a dry run.
+Except in a dry run, a long table sums up the restores that need no attention: `40 objects in shop`.
 """
 
 import sys
@@ -67,16 +67,15 @@ class PlanDetails(NamedTuple):
     volumes: Mapping[str, JsonObject]
     """The volumes of the one deletion that the user has named."""
     outages: Outages
+    """The workloads and pods that must stop for `--replace`."""
     is_dry_run: bool = False
 
 
 def print_plan(terminal: Terminal, selection: Selection, plan: Plan, details: PlanDetails) -> None:
     """Prints a table of the steps that write, or that leave their object alone by design.
 
-    It also names the workloads and pods that must stop.
-
-    If the user has named a deletion or disks, it prints a summary instead. That names only the
-    objects that need a note, such as what the plan adds to the deletion.
+    If the user has named a deletion or disks, it prints a summary instead. The summary names only
+    the objects that need a note, such as a ConfigMap that was deleted separately.
     """
     items = list(_list_items(selection, plan, details))
     if selection.kind is not SelectionKind.CHANGES:
@@ -90,6 +89,7 @@ def print_plan(terminal: Terminal, selection: Selection, plan: Plan, details: Pl
         _print_table(terminal, items, is_dry_run=details.is_dry_run)
     if suggestion := suggest_diffs(plan.steps):
         terminal.print_line(suggestion)
+    # An `always` entry may record anybody's deletion, including one by Argo CD or Flux.
     if plan.has_work and any(cause.always for cause in selection.causes):
         warning = (
             "If a GitOps tool has pruned these objects, "
@@ -141,7 +141,7 @@ def _rank(place: ObjectLocation, plan: Plan) -> tuple[str, str, str]:
 def _is_plain_restore(step: UndoStep, plan: Plan) -> bool:
     """Whether the step restores a namespace or an object in one, and needs no attention.
 
-    A privileged object may count as plain, since plan/consent.py lists them all before it asks.
+    Even an object that grants privileges may be plain: plan/consent.py lists each before it asks.
     """
     is_restore = step.action in (UndoAction.RESTORE, UndoAction.FINISH)
     needs_attention = step.question or step.obstacles or step.place in plan.blockers.doubts
@@ -250,6 +250,7 @@ def _find_direct_deleter(step: UndoStep) -> str:
     if not step.deletions:
         return ""
     deletion = step.deletions[-1]
+    # The operator's copy names no deleter. `terminating` means that the namespace was going anyway.
     return "" if deletion.is_from_operator or deletion.entry.terminating else deletion.entry.author
 
 
@@ -257,7 +258,7 @@ def _describe_notes(step: UndoStep, plan: Plan) -> list[str]:
     """Returns the step's notes as text, each with its remedy unless that ends with a command."""
     notes = []
     for note in step.notes:
-        if note.reason is NoteReason.FIELDS:
+        if note.reason is NoteReason.FIELDS:  # Show some fields with values, and name the rest.
             values = describe_values(step)
             others = note.reason.of([name for name in step.fields if name not in values])
             notes += [*values.values(), others.describe(plan.names)]
@@ -270,7 +271,7 @@ def _describe_notes(step: UndoStep, plan: Plan) -> list[str]:
 def _explain_step(step: UndoStep, selection: Selection, plan: Plan, details: PlanDetails) -> str:
     """Returns the text of the step's column NOTE."""
     notes = _describe_notes(step, plan)
-    if step.question:  # Its details follow with the question itself.
+    if step.question:  # Only a summary: the details are printed when the user is asked.
         notes.append(step.question.summarize(plan.names))
     notes.append(_JOIN_NOTES.get(step.reason, ""))
     is_contents = step.reason in (JoinReason.IN_RECORD, JoinReason.IN_CASCADE)
