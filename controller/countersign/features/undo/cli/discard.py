@@ -132,14 +132,14 @@ def discard_retained_data(
     reader = HistoryReader(cluster)
     history = read_history_of_names(reader, HistoryFilter(names=[name]), records)
     # An approved deletion has a record even before it is executed.
-    executed = select_executed(cluster, reader, history, list_records_named(records, name))
-    chosen = _select_records(terminal, records, executed, retained, name, may_ask=not yes)
-    others = [record for record in records if name in record.namespaces and record not in chosen]
-    others = select_executed(cluster, reader, history, others)
+    deletions = select_executed(cluster, reader, history, list_records_named(records, name))
+    chosen = _select_records(terminal, records, deletions, retained, name, may_ask=not yes)
+    unchosen = [record for record in records if name in record.namespaces and record not in chosen]
+    other_deletions = select_executed(cluster, reader, history, unchosen)
     entries = []
     # `name` may mean a namespace, unless it has selected the deletion of some other object.
     if all(record.is_namespace or record.kind is RecordKind.RELEASED for record in chosen):
-        entries = list_entries_of_namespace(history, name, others)
+        entries = list_entries_of_namespace(history, name, other_deletions)
     if chosen:
         shared = _find_shared_volumes(records, chosen, retained)
         _discard_deletions(
@@ -149,14 +149,14 @@ def discard_retained_data(
         confirm_and_delete_entries(
             cluster, terminal, entries, name, f"the objects in namespace {name}", yes=yes
         )
-    elif not others:
+    elif not other_deletions:
         discard_history_entries(cluster, terminal, name, yes=yes)
-    for record in others:
+    for record in other_deletions:
         terminal.print_line(
             f"Still retained: {record.target_description}. "
             f"To discard it, run: {get_program_name()} discard {record.name}"
         )
-    if others and not chosen and not entries:  # Nothing was deleted.
+    if other_deletions and not chosen and not entries:  # Nothing was deleted.
         return 1
     return 0
 
@@ -262,7 +262,7 @@ def _list_consequences(
 def _select_records(
     terminal: Terminal,
     records: Sequence[DeletionRecord],
-    executed: Sequence[DeletionRecord],
+    deletions: Sequence[DeletionRecord],
     volumes: Mapping[str, JsonObject],
     name: str,
     *,
@@ -270,23 +270,23 @@ def _select_records(
 ) -> list[DeletionRecord]:
     """Returns the records that the name selects. Raises CountersignError.
 
-    `executed` are the executed deletions with this name, the newest first.
+    `deletions` are the records of the executed deletions with this name, the newest first.
     """
     disks = [disk for disk in list_disks(records, volumes) if not disk.is_bound]
-    released = find_released_records(records, name)
+    volume_records = find_released_records(records, name)
     # A PVC's name. If the PVC was deleted several times, the user must choose one of its disks.
-    if any(name == record.display_name for record in released):
+    if any(name == record.display_name for record in volume_records):
         candidates = [disk for disk in disks if disk.claim == name]
         if candidates:
             now = SystemClock().now()
             return [choose_disk(terminal, candidates, "discard", now, may_ask=may_ask).record]
     # A deletion's name selects only the newest deletion with that name.
-    for note in describe_older_deletions(name, executed[1:]):
+    for note in describe_older_deletions(name, deletions[1:]):
         terminal.print_line(note)
-    if executed:
-        return [executed[0]]
-    if released:  # The name of a released volume, of its record, or of its namespace.
-        return released
+    if deletions:
+        return [deletions[0]]
+    if volume_records:  # The name of a released volume, of its record, or of its namespace.
+        return volume_records
     if read_advance_retention(volumes.get(name, {})) is None:
         return []
     # A volume that is retained in advance, but has no record of its own to discard. Say why not.

@@ -100,8 +100,10 @@ def _apply_steps(context: Context, plan: Plan, journal: UndoJournal, writer: Wri
             request_volumes(context.cluster, record, namespaces)
     revoke_approvals(context, _find_approvals_to_revoke(context, journal, steps, namespaces))
     try:
-        deleted = delete_newer_claims(context, writer, writer.drop_failed(plan.steps), namespaces)
-        _apply_around_webhooks(context, plan, writer, [*steps, *deleted], namespaces)
+        recreations = delete_newer_claims(
+            context, writer, writer.drop_failed(plan.steps), namespaces
+        )
+        _apply_around_webhooks(context, plan, writer, [*steps, *recreations], namespaces)
     except KeyboardInterrupt:  # Create again what was already deleted for a replacement.
         begun = writer.wait_for_free_names(writer.list_begun_replacements())
         _apply_stages(context, plan, writer, [*_list_claims_of(begun, steps), *begun], namespaces)
@@ -225,13 +227,14 @@ def _find_approvals_to_revoke(
     context: Context, journal: UndoJournal, steps: Sequence[UndoStep], namespaces: Mapping[str, str]
 ) -> list[DeletionRecord]:
     """Returns the records whose approvals would let the requester delete the objects again."""
-    written = {get_uid(step.live) for step in steps}
-    touched = {*namespaces.values(), *written}
+    written_uids = {get_uid(step.live) for step in steps}
+    touched_uids = {*namespaces.values(), *written_uids}
     records = []
     for record in context.records:
-        if record.kind is RecordKind.APPROVED and record.target_uid in touched:
+        if record.kind is RecordKind.APPROVED and record.target_uid in touched_uids:
             # This user may have got an approval for a step of this undo, and is about to use it.
-            is_for_this_undo = record.target_uid in written and record.requester == journal.username
+            is_written = record.target_uid in written_uids
+            is_for_this_undo = is_written and record.requester == journal.username
             if not is_for_this_undo:
                 records.append(record)
     return records

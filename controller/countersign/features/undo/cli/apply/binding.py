@@ -136,11 +136,11 @@ def restore_claims(
         "all PVCs are bound to their original volumes",
     )
     live = read_claims()
-    bound = select_present(live)
+    present = select_present(live)
     for claim in writer.drop_failed(claims):
         if is_deleted(live[claim.place]):
             writer.fail(claim, NoteReason.DELETED_AGAIN.of())
-        elif get_volume_name(bound.get(claim.place)) != get_volume_name(claim.wanted):
+        elif get_volume_name(present.get(claim.place)) != get_volume_name(claim.wanted):
             # A controller has created the PVC before us, and it has got another volume.
             writer.fail(claim, NoteReason.BOUND_ELSEWHERE.of())
 

@@ -88,7 +88,8 @@ def set_old_status(step: UndoStep, live: Json) -> None:
         return
     live_status = get_mapping(live, "status")
     replaced_status = get_mapping(step.live, "status") if step.action is UndoAction.REPLACE else {}
-    if live_status not in ({}, replaced_status) and not is_created_paused(step):
+    has_new_status = bool(live_status) and live_status != replaced_status
+    if has_new_status and not is_created_paused(step):
         return
     live["status"] = dict(get_mapping(step.wanted, "status"))
     if live_status.get("conditions"):

@@ -101,24 +101,24 @@ def _find_approvals(
     An approval must be revoked if the step undoes the approved deletion, or if it still allows
     deleting the live object or its namespace.
     """
-    approved = [record for record in plan.records if record.kind is RecordKind.APPROVED]
+    approved_records = [record for record in plan.records if record.kind is RecordKind.APPROVED]
     writes = [step for step in plan.steps if step.writes]
-    usable: dict[str, list[DeletionRecord]] = {}
+    usable_by_target: dict[str, list[DeletionRecord]] = {}
     for record in find_usable_approvals(context):
-        usable.setdefault(record.target_uid, []).append(record)
-    namespaces = {}
-    if usable:
+        usable_by_target.setdefault(record.target_uid, []).append(record)
+    namespace_uids = {}
+    if usable_by_target:
         live = select_present(read_live_objects(context.cluster, plan.namespaces))
-        namespaces = {place.name: get_uid(document) for place, document in live.items()}
+        namespace_uids = {place.name: get_uid(document) for place, document in live.items()}
     approvals = {}
     for step in writes:
-        records = [record for record in approved if _is_part_of(step, record)]
+        records = [record for record in approved_records if _is_part_of(step, record)]
         # If the user has named one deletion, every step is in the plan only to restore it.
         if selection.kind is SelectionKind.DELETION:
-            records = list(approved)
-        for uid in (get_uid(step.live), namespaces.get(step.place.effective_namespace)):
+            records = list(approved_records)
+        for uid in (get_uid(step.live), namespace_uids.get(step.place.effective_namespace)):
             if uid:
-                records += usable.get(uid, ())
+                records += usable_by_target.get(uid, ())
         approvals[step.place] = records
     return approvals
 
@@ -219,10 +219,10 @@ def _keeps_record(
     if _permission_to_annotate(record) in denied:
         # The user must learn that they cannot revoke an approval. If no step has an obstacle to
         # report, keep the record, so that `check_permission` (records.py) fails on it.
-        is_open = record.kind is RecordKind.APPROVED and not record.restoring_into
-        return is_open and not any(step.obstacles for step in steps)
+        needs_revoking = record.kind is RecordKind.APPROVED and not record.restoring_into
+        return needs_revoking and not any(step.obstacles for step in steps)
     # Leave the record alone if the user lacks permissions, and none of its objects is restored.
     had_writes = any(step.writes and _is_part_of(step, record) for step in plan.steps)
     has_writes = any(step.writes and _is_part_of(step, record) for step in steps)
-    has_lost_all_writes = had_writes and not has_writes
-    return not (denied and has_lost_all_writes)
+    are_all_skipped = had_writes and not has_writes
+    return not (denied and are_all_skipped)

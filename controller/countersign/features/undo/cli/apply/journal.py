@@ -91,8 +91,8 @@ class UndoJournal:
         self._query = "?dryRun=All" if dry_run else ""
         self._cluster = cluster
         self._store = store
-        self._stored = plan.history.stored
-        self._undone = plan.history.undone
+        self._stored_entries = plan.history.stored
+        self._open_fields_by_entry = plan.history.undone
         scope = build_scope(step.place.effective_namespace for step in plan.steps)
         self._recorded_uids = {
             entry.uid
@@ -196,7 +196,7 @@ class UndoJournal:
             is_from_operator = any(change.is_from_operator for change in step.changes)
             if step.action is UndoAction.NOTHING and is_from_operator:
                 volumes[step.place] = get_volume_name(step.wanted)
-        for name, stored in self._stored.items():
+        for name, stored in self._stored_entries.items():
             if volume := volumes.get(stored.entry.place):
                 deleted = get_mapping(decompress_body(stored.packed_body), "object")
                 if get_volume_name(deleted) == volume:
@@ -204,7 +204,8 @@ class UndoJournal:
 
     def _is_marked(self, entry_name: str, open_fields: Sequence[str]) -> bool:
         """Whether earlier runs have undone at least as much of this change."""
-        return entry_name in self._undone and set(self._undone[entry_name]) <= set(open_fields)
+        left_open = self._open_fields_by_entry.get(entry_name)
+        return left_open is not None and set(left_open) <= set(open_fields)
 
     def _build_history_entry(
         self, place: ObjectLocation, operation: str, undo_steps: Sequence[UndoStep], size: int
@@ -222,7 +223,7 @@ class UndoJournal:
         self, entry: HistoryEntry, step: UndoStep, compressed_body: bytes
     ) -> Json:
         # The entry takes over the protected environments from one of the entries that it undoes.
-        undone = [self._stored.get(change.entry.name) for change in step.changes]
+        undone = [self._stored_entries.get(change.entry.name) for change in step.changes]
         environments = max((stored.environments for stored in undone if stored), default="")
         config_map = build_entry_config_map(entry, compressed_body, environments, {})
         config_map["metadata"]["labels"][LABEL_RUN] = self.name

@@ -34,10 +34,10 @@ class Owners:
         self._live_at_start = {step.place: step.live for step in steps}
         self._current = dict(self._live_at_start)
         # Steps that write nothing count too, since an earlier run may have restored the owner.
-        self._places: dict[str, ObjectLocation] = {}
+        self._places_by_old_uid: dict[str, ObjectLocation] = {}
         for step in steps:
             for uid in step.old_uids:
-                self._places[uid] = step.place
+                self._places_by_old_uid[uid] = step.place
         self._namesakes: dict[tuple[str, str, str], JsonObject] = {}
         self._read_locks: dict[tuple[str, str, str], Lock] = {}
 
@@ -47,7 +47,8 @@ class Owners:
 
     def list_places(self, step: UndoStep) -> list[ObjectLocation]:
         """Returns the places of those of the object's old owners that have a step in the plan."""
-        return [self._places[uid] for uid in get_owner_uids(step.wanted) if uid in self._places]
+        places = self._places_by_old_uid
+        return [places[uid] for uid in get_owner_uids(step.wanted) if uid in places]
 
     def build_references(self, step: UndoStep) -> list[JsonObject]:
         """Returns the old ownerReferences whose owners exist, each with its live UID."""
@@ -72,8 +73,8 @@ class Owners:
         if replaces_claim and identify_owner(old).kind in _SHORT_LIVED:
             return {}  # The PVC would soon be deleted with that Pod or Job.
         uid = get_string(old, "uid")
-        if uid in self._places:
-            return self._current[self._places[uid]]
+        if uid in self._places_by_old_uid:
+            return self._current[self._places_by_old_uid[uid]]
         namesake = self._read_namesake(step.place.namespace, old)
         # If there is no newer PVC, any namesake will do: an interrupted run may have deleted it.
         newer = self._live_at_start.get(step.place)

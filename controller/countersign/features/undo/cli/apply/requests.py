@@ -75,15 +75,15 @@ def delete_object(cluster: KubectlClient, step: UndoStep, *, dry_run: bool = Fal
     The request fails with a conflict if another object has the name by now. Except for a PVC or in
     a dry run, it also does if the object has changed, since the history lacks that newer version.
     """
-    saved = {key: get_string(step.live, "metadata", key) for key in ("uid", "resourceVersion")}
+    expected = {key: get_string(step.live, "metadata", key) for key in ("uid", "resourceVersion")}
     # A PVC may have changed because its owner was just deleted. Its data is safe in its volume.
     if step.is_claim or dry_run:
-        del saved["resourceVersion"]
+        del expected["resourceVersion"]
     options: Json = {
         "kind": "DeleteOptions",
         "apiVersion": "v1",
         "propagationPolicy": "Background",
-        "preconditions": saved,
+        "preconditions": expected,
     }
     path = step.place.api_path
     if dry_run:

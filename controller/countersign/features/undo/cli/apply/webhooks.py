@@ -122,8 +122,8 @@ def wait_for_backends(
 
     def have_pods() -> bool:
         for place, live in try_reading_live_objects(context.cluster, without_pods).items():
-            is_hidden = isinstance(live, Unreadable) and live.is_denied
-            if is_hidden or (isinstance(live, Present) and not lacks_pods(live.document)):
+            may_not_check = isinstance(live, Unreadable) and live.is_denied
+            if may_not_check or (isinstance(live, Present) and not lacks_pods(live.document)):
                 without_pods.remove(place)
         return not without_pods
 

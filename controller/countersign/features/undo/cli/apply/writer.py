@@ -261,10 +261,10 @@ class Writer:
         self._remember(step.place, live)
         if not step.changes:  # It was to create a bare namespace, and any namespace will do.
             return
-        created = step.action is UndoAction.DELETE
+        deletes_new = step.action is UndoAction.DELETE
         replace = self._options.replace and not step.is_claim  # Only binding.py replaces PVCs.
         again = plan_undo_step(
-            step.changes, live, created=created, replace=replace, exempt=self._exempt
+            step.changes, live, created=deletes_new, replace=replace, exempt=self._exempt
         )
         ownership = LiveOwnership(self._cluster)
         [again] = spare_owners_of_data(ownership, [again], self._exempt)

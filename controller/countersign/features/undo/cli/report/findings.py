@@ -120,7 +120,8 @@ def _sum_up(counts: dict[str, int], verdict: UndoVerdict) -> str:
     reasons = {finding.reason for finding in verdict.failures}
     # These three explain steps that the counts already show as not undone.
     reasons -= {FindingReason.NOT_UNDONE, FindingReason.STUCK, FindingReason.NO_SERVICE}
-    if reasons.difference(NEED_REASONS, [FindingReason.READ_FAILED, FindingReason.MAY_BE_MISSED]):
+    losses = reasons - {*NEED_REASONS, FindingReason.READ_FAILED, FindingReason.MAY_BE_MISSED}
+    if losses:
         return f"{totals}. Something stays lost (see above)"
     if reasons.intersection(NEED_REASONS):
         return f"{totals}. The restored objects lack something that they need (see above)"

@@ -274,8 +274,8 @@ def _explain_step(step: UndoStep, selection: Selection, plan: Plan, details: Pla
     if step.question:  # Only a summary: the details are printed when the user is asked.
         notes.append(step.question.summarize(plan.names))
     notes.append(_JOIN_NOTES.get(step.reason, ""))
-    is_contents = step.reason in (JoinReason.IN_RECORD, JoinReason.IN_CASCADE)
-    if is_contents and (deleter := _find_separate_deleter(step, selection)):
+    is_in_deletion = step.reason in (JoinReason.IN_RECORD, JoinReason.IN_CASCADE)
+    if is_in_deletion and (deleter := _find_separate_deleter(step, selection)):
         notes.append(f"{deleter} deleted it separately, at about the same time")
     overwrites = step.action in (UndoAction.REVERT, UndoAction.REPLACE)
     if overwrites and step.place.is_secret:
