@@ -45,7 +45,10 @@ def group_into_accidents(roots: Iterable[HistoryEntry]) -> list[list[HistoryEntr
 
 
 def group_across_namespaces(accidents: Sequence[Roots]) -> list[list[Roots]]:
-    """Groups the accidents that one user began in one series of deletions, the latest first."""
+    """Groups the accidents that one user began in one series of deletions, the latest first.
+
+    An accident stays alone if Kubernetes began it, or if its first user's roots span two series.
+    """
     ends = _find_ends_of_series(chain(*accidents))
     groups = defaultdict(list)
     alone = []
@@ -100,7 +103,8 @@ def _group_into_prunes(roots: Iterable[HistoryEntry]) -> list[list[HistoryEntry]
     prunes = []
     current: dict[tuple[str, str, str], list[HistoryEntry]] = {}
     for root in sorted(roots, key=lambda entry: entry.at, reverse=True):
-        # The loop goes back in time. A root that ends its prune never joins a later deletion.
+        # The loop goes back in time. A namespace's deletion ends a prune, and earlier deletions in
+        # it join by its UID. A cluster-scoped object that Kubernetes deleted stays alone.
         ends_prune = root.place.is_namespace or (root.is_by_kubernetes and not root.place.namespace)
         scope_uid = root.uid if ends_prune else root.namespace_uid
         key = (root.username, root.place.effective_namespace, scope_uid)
@@ -112,10 +116,11 @@ def _group_into_prunes(roots: Iterable[HistoryEntry]) -> list[list[HistoryEntry]
 
 
 def _merge_last_reactions(prunes: Sequence[list[HistoryEntry]]) -> list[list[HistoryEntry]]:
-    """Returns a namespace's prunes, with the last one merged with those to which it reacts.
+    """Returns a namespace's prunes. If the last is a reaction, it is merged with what led to it.
 
-    Earlier reactions stay apart: a row with several users may need `--all-deletions`, which also
-    selects all later deletions. Likewise, nothing is merged if another prune overlaps in time.
+    A merged row has several users, so its command may need `--all-deletions --since TIME`. Those
+    flags select every deletion from TIME on. So only the last prunes can be merged, and only if no
+    other prune ends after they begin.
     """
     earlier = sorted(prunes, key=lambda prune: min(entry.at for entry in prune))
     following = earlier.pop()
@@ -130,7 +135,10 @@ def _merge_last_reactions(prunes: Sequence[list[HistoryEntry]]) -> list[list[His
 
 
 def _is_reaction(prune: Sequence[HistoryEntry], earlier: Sequence[HistoryEntry]) -> bool:
-    """Whether the prune soon followed another user's, and is a controller's or shares a name."""
+    """Whether `prune` looks like another user's reaction to the prune `earlier`.
+
+    It must begin soon after, and either come from a controller or delete an object of equal name.
+    """
     if min(entry.at for entry in prune) - earlier[0].at > LONGEST_PRUNE:
         return False
     if prune[0].username == earlier[0].username:

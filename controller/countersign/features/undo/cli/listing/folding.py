@@ -51,14 +51,17 @@ def fold_accidents(context: Context, search: FoundAccidents) -> list[Accident]:
 
 
 def _is_outside(root: HistoryEntry) -> bool:
-    """Whether the object is cluster-scoped (but no Namespace), or is copied like such an object."""
+    """Whether the object is cluster-scoped (but no Namespace), or is treated as such.
+
+    `is_cluster_copy` also marks objects in `kube-system`, and those copied with their deleted CRD.
+    """
     return root.is_cluster_copy or not root.place.effective_namespace
 
 
 def _was_deleted_with(entry: HistoryEntry, roots: Sequence[HistoryEntry]) -> bool:
     """Whether one user deleted the entry's object and one of the roots at about the same time.
 
-    Nobody knows who has deleted a webhook configuration, so any requester may have.
+    Admission never sees who deletes a webhook configuration, so UNKNOWN_USER matches any user.
     """
     requested = [root for root in roots if not root.is_by_kubernetes]
     by_same_user = [root for root in requested if entry.username in (root.username, UNKNOWN_USER)]
@@ -68,7 +71,7 @@ def _was_deleted_with(entry: HistoryEntry, roots: Sequence[HistoryEntry]) -> boo
 def _select_near(
     accidents: Iterable[Sequence[HistoryEntry]], entries: Iterable[HistoryEntry]
 ) -> list[Sequence[HistoryEntry]]:
-    """Returns the accidents worth planning: those for which an entry passes `_was_deleted_with`."""
+    """Returns the accidents whose user also deleted one of the `entries` at about the same time."""
     times = defaultdict(list)
     for entry in sorted(entries, key=lambda entry: entry.at):
         times[entry.username].append(entry.at)

@@ -46,9 +46,9 @@ def select_unrestored(
 ) -> list[HistoryEntry]:
     """Returns the roots that need a restore. `open_entries` maps roots to their open deletions.
 
-    A root needs one if its object is absent, terminating or unreadable. If a newer object has its
-    name, it needs one unless every object of its cascade has been replaced (`_find_replaced`).
-    Cleanups and outdated Helm revisions never do, and are removed from `open_entries`.
+    A root is returned if its object is absent, terminating or unreadable. If a newer object has its
+    name, it is returned unless every object of its cascade has been replaced (`_find_replaced`).
+    Finished hooks, temporary objects and outdated Helm revisions are removed from `open_entries`.
     """
     for cleanup in find_cleanups(reader, history, list(open_entries)):
         del open_entries[cleanup]
@@ -75,14 +75,14 @@ def find_open_cascades(
 ) -> dict[HistoryEntry, list[HistoryEntry]]:
     """Returns the open deletions of each cascade, by its root.
 
-    A cascade counts only if `recordDeletions: Always` has recorded one of those. Kubernetes' own
-    housekeeping is left out, and so are the roots that belong to one of the `records`.
+    A cascade counts only if `recordDeletions: Always` has recorded one of its open deletions.
+    Left out are housekeeping, as when Kubernetes replaces a pod, and the roots of the `records`.
     """
     latest = {entry.place: entry for entry in cascades.deletions.values()}
     open_entries = {}
     for root in cascades.roots:
         entries = [entry for entry in cascades.expand([root]) if is_open(history, entry)]
-        if root.name in history.undone:  # What was deleted again belongs to that later deletion.
+        if root.name in history.undone:  # An object deleted again is listed with that deletion.
             entries = [entry for entry in entries if entry == latest[entry.place]]
         if is_housekeeping(root) or not any(entry.always for entry in entries):
             continue

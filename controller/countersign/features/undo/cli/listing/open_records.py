@@ -86,6 +86,7 @@ def list_open_records(
         may_have_disk = record.has_released_volume(retained) or (volume_names and volumes.error)
         if _has_undo_begun(search.history, record, listed.target) and not may_have_disk:
             unmarked[record.name] = _list_unmarked(search.history, listed, latest_uids)
+    # An object may be back without a mark. Check each one, as if it were a cascade of its own.
     copies = {entry: [entry] for entry in chain.from_iterable(unmarked.values())}
     unrestored = set(select_unrestored(reader, search.history, copies))
     open_records = []
@@ -103,7 +104,6 @@ def _build_open_record(
     volumes: RetainedVolumes,
     failure: FailedRead | None,
 ) -> OpenRecord:
-    """Collects the deletions and volumes of a record, and notes a read that has failed."""
     entries = [] if search.history.denial else list_entries_of_record(search.history, record)
     attempts = [entry for entry in entries if entry.uid == record.target_uid]
     target = max(attempts, key=lambda entry: entry.at, default=None)
@@ -112,7 +112,8 @@ def _build_open_record(
         failure = failure or FailedRead("its volumes", volumes.error)
     unknown = Unknown(failure.subject, failure.error.is_forbidden) if failure else None
     shown = record.volumes
-    # The record of a custom resource also lists the PVCs that its operator may leave alone.
+    # Hide bound volumes. Either an undo has restored them, or the target is a custom resource,
+    # whose record also lists the PVCs that its operator may never delete.
     if record.is_undone or is_custom_resource_group(record.target.group):
         shown = [volume for volume in shown if not is_bound(volumes.by_name.get(volume.name))]
     return OpenRecord(
@@ -134,8 +135,8 @@ def _list_unmarked(
 ) -> list[HistoryEntry]:
     """Returns the last restorable copy of each object that no run has marked as restored.
 
-    `latest_uids` has the UID of the last deleted object of each name. Once the target is back, what
-    was deleted again belongs to that later deletion.
+    `latest_uids` has the UID of the last deleted object of each name. If the record's target is
+    restored, and one of its objects was deleted again, that object is left to the later deletion.
     """
     restored = {entry.place.key for entry in listed.deletions if entry.name in history.undone}
     copies = {}

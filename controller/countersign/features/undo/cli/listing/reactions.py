@@ -5,7 +5,8 @@ then deletes its PVC and a Secret. The list that `undo` prints shows all three i
 
 Such a *reaction* has no ownerReferences that lead to the approved deletion. For a PVC, the deletion
 record or a deleted workload shows that it belongs there. Other objects are matched by the times of
-their deletions, as in accidents.py.
+their deletions, as in accidents.py. A record's *target* is the object whose deletion was approved.
+A record of the kind RELEASED stands only for one disk, which `retainVolumes: Always` has retained.
 """
 
 from collections import defaultdict
@@ -64,15 +65,19 @@ def _map_uids_to_records(
     records: Sequence[OpenRecord],
     volumes: Mapping[str, JsonObject],
 ) -> dict[str, str]:
-    """Maps the UID of an object to the name of the newest approved record that restores it."""
+    """Maps the UID of an object to the name of the newest approved record that restores it.
+
+    A record restores its own deletions, and its PVCs unless the history shows that they were
+    deleted for another reason.
+    """
     released: defaultdict[str, list[DeletionRecord]] = defaultdict(list)
     for listed in records:
         if listed.record.kind is RecordKind.RELEASED:
             released[listed.record.target.namespace].append(listed.record)
     all_roots = set(search.cascades.roots)
     record_by_uid = {}
-    for listed in reversed(records):
-        if listed.record.scope:
+    for listed in reversed(records):  # The newest comes last, and overwrites the others.
+        if listed.record.scope:  # Only approved deletions have a scope.
             disks = []
             for namespace in listed.record.namespaces:
                 disks += released[namespace]
@@ -93,7 +98,8 @@ def _list_claims(
 ) -> set[str]:
     """Returns the UIDs of the record's PVCs, and of those `disks` that its plan would restore."""
     uids = {volume.uid for volume in listed.record.volumes}
-    # No workload's copy is stored in a Secret, so loading these copies sends no request.
+    # Plan the restore of the deleted workloads, to see which disks they used. This sends no
+    # request, since the copies of workloads were read with the history.
     workloads = [entry for entry in listed.deletions if disks and entry.place.group == "apps"]
     changes = reader.load_changes(search.history, workloads, workloads)
     steps = plan_undo(changes, {entry.place: Absent() for entry in workloads})
@@ -118,10 +124,12 @@ def _match_reactions(
     """Returns those roots of one accident that are reactions, each with the name of its record.
 
     `approved` has the deletions of the targets in that namespace, with the names of their records.
+    A root reacts to a target if another user deleted it soon after that target, or soon after the
+    previous reaction to that target. A match in `record_by_uid` takes precedence over times.
     """
     record_by_root = {}
     last_event = {target: target.at for target in approved}
-    for root in reversed(roots):
+    for root in reversed(roots):  # The oldest first.
         candidates = []
         for target, last_at in last_event.items():
             is_soon_after = target.at <= root.at <= last_at + LONGEST_PRUNE
@@ -130,11 +138,12 @@ def _match_reactions(
         if root.uid in record_by_uid:
             record_by_root[root] = record_by_uid[root.uid]
         elif candidates:
-            # An operator names an object's parts after it.
+            # Operators name parts after their object, so a matching name beats the latest target.
             cause = max(candidates, key=lambda target: (_is_named_after(root, target), target.at))
             record_by_root[root] = approved[cause]
             last_event[cause] = root.at
-        elif not is_by_controller(root):  # What follows is a reaction to this deletion instead.
+        elif not is_by_controller(root):
+            # A person or an agent deleted this. Later roots react to it, not to earlier targets.
             last_event = {target: at for target, at in last_event.items() if target.at > root.at}
     return record_by_root
 
@@ -142,8 +151,8 @@ def _match_reactions(
 def _may_follow(entry: HistoryEntry, target: HistoryEntry) -> bool:
     """Whether the entry may be a reaction to the target's deletion, whatever their times.
 
-    A controller's deletion counts only after that of a custom resource, since only those have
-    operators. An object with the target's name always counts, since that name selects it anyway.
+    What a controller deletes counts if the target is a custom resource, which may have an operator.
+    An object with the target's name always counts, since `undo NAME` selects it anyway.
     """
     has_operator = is_custom_resource_group(target.place.group)
     return entry.place.name == target.place.name or (has_operator and is_by_controller(entry))

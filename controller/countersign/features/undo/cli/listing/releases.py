@@ -23,7 +23,8 @@ def list_uninstalled_releases(
 ) -> list[str]:
     """Returns the releases that the deletions uninstalled, as NAMESPACE/NAME. Raises KubectlError.
 
-    The copy of the last revision shows that, since Helm sets its status before it deletes any.
+    `helm uninstall` sets the status of the highest revision before it deletes any revision. So the
+    copy of the highest one tells an uninstall from other deletions.
     """
     latest = {}
     for entry in sorted(deletions, key=lambda entry: parse_revision_name(entry.place)):

@@ -4,9 +4,12 @@ The list has one row for each accident, the newest first. It shows all approved 
 retained disks, and up to `_MAX_ACCIDENTS` other accidents. `--list-all` shows all, and gives each
 namespace its own row.
 
-A command has an object's name, as in `undo shop/db`, only if `decide_name` takes that name to mean
-the row. Otherwise it has the name of an entry or a record, or flags with `--since`. Those flags
-also select later deletions.
+The simplest command has an object's name, as in `undo shop/db`. But if `shop/db` was deleted twice,
+that selects only the later deletion. So this module asks `decide_name` (../select/names.py) for the
+`Meaning` of each name. If it is not the row's deletion, the command has the name of an entry or a
+record instead, or flags with `--since`. Those flags also select later deletions.
+
+A row's *subject* is the object in its title. A record's *target* is the object that was deleted.
 """
 
 import shlex
@@ -93,7 +96,7 @@ def print_restorable_deletions(
     search, restorable = fold_reactions(reader, search, restorable, volumes.by_name)
     context = Context(cluster, terminal, UndoOptions(), now=now, reader=reader, records=records)
     accidents = fold_accidents(context, search)
-    # Read what each name that a command might have would mean to `undo`.
+    # Collect the names that the commands may use, and read the facts that decide their meanings.
     names: set[str] = set()
     for accident in accidents:
         names.update(_group_by_name(accident.roots))
@@ -165,7 +168,7 @@ def _build_accident_row(
     main = max(accident.roots, key=lambda root: _rank_as_subject(facts, root))
     subject = _describe_object(main.place)
     others = _count_other_objects(history, deletions, main.place)
-    if accident.arguments:
+    if accident.arguments:  # Only an accident across several namespaces has these already.
         subject = f"{others + 1} objects in {describe_namespaces(accident.roots)}"
         others = 0
     elif main.place.namespace and (releases := list_uninstalled_releases(reader, history, roots)):
@@ -195,7 +198,8 @@ def _count_other_objects(
 ) -> int:
     """Counts the objects besides `subject` that are left to restore, each name only once.
 
-    Of several attempts to delete one object, a run marks only the last as undone.
+    Of several attempts to delete one object, `undo` marks only the last as undone. So one marked
+    entry excludes all entries with its UID.
     """
     closed = {entry.uid for entry in deletions if not is_open(history, entry)}
     names = {entry.place.key for entry in deletions if entry.uid not in closed}
@@ -228,7 +232,8 @@ def _means_deletions(facts: NameFacts, meaning: Meaning, roots: Sequence[History
     match meaning:
         case DeletionInHistory(causes=causes):
             in_row = set(facts.cascades.expand(roots))
-            for cause in causes:  # `undo NAME` would fail if another row's object is unreadable.
+            # The name may also select another row's object. If that is unreadable, `undo` fails.
+            for cause in causes:
                 if cause not in in_row and is_server_error(facts.live.get(cause.place)):
                     return False
             return causes[0] in in_row and set(facts.cascades.expand(causes)).issuperset(roots)
@@ -248,7 +253,10 @@ def _list_meant_records(meaning: Meaning) -> list[DeletionRecord]:
 
 
 def _group_by_name(roots: Sequence[HistoryEntry]) -> dict[str, list[HistoryEntry]]:
-    """Returns the names that an accident's command may have, each with what it must select."""
+    """Maps each name that an accident's command may use to the roots that it must select.
+
+    In a namespace, the latest root's name must select all. Cluster-scoped roots each need a name.
+    """
     if roots[0].place.effective_namespace:
         return {_name_object(roots[0].place): list(roots)}
     groups: dict[str, list[HistoryEntry]] = {}
@@ -265,7 +273,12 @@ def _find_name(facts: NameFacts, roots: Sequence[HistoryEntry]) -> str:
 
 
 def _format_arguments(facts: NameFacts, roots: Sequence[HistoryEntry]) -> str:
-    """Returns the arguments with which `undo` selects an accident. `roots` are latest first."""
+    """Returns the arguments with which `undo` selects an accident. `roots` are latest first.
+
+    - Cluster-scoped objects, a namespace or a single root: object names, or else entry names.
+    - One user's prune in a namespace: `-n`, `--by` and `--since`.
+    - Several users' deletions: the latest object's name if it selects all, else `--all-deletions`.
+    """
     groups = _group_by_name(roots)
     if len(groups) > 1:
         names = [_find_name(facts, group) or group[0].name for _, group in sorted(groups.items())]
@@ -287,7 +300,7 @@ def _build_record_rows(
     records: Sequence[OpenRecord],
     volumes: Mapping[str, JsonObject],
 ) -> list[DeletionRow]:
-    """Returns the records' rows. Of disks with one PVC name, only the newest is listed by it."""
+    """Returns the records' rows. If two would get one command, the older uses its record name."""
     rows = []
     used_arguments = set()
     for listed in records:
@@ -320,7 +333,11 @@ def _build_record_rows(
 
 
 def _format_record_arguments(facts: NameFacts, history: History, listed: OpenRecord) -> str:
-    """Returns the arguments that select a record's deletion, and an operator's reactions to it."""
+    """Returns the arguments that select a record's deletion, and an operator's reactions to it.
+
+    The first choice is the target's name, and the second the record's. If both would miss a
+    reaction, it is `--all-deletions`, or the names of the entries if that flag selects too much.
+    """
     record = listed.record
     meaning = decide_name(facts, record.display_name)
     if listed.target and listed.reactions:
@@ -338,7 +355,7 @@ def _format_record_arguments(facts: NameFacts, history: History, listed: OpenRec
 def _has_later_deletions(
     history: History, first: HistoryEntry, in_row: Sequence[HistoryEntry]
 ) -> bool:
-    """Whether `--all-deletions` from the whole second of `first` would select more than the row."""
+    """Whether `--all-deletions`, with `--since` at `first`, would select more than the row."""
     uids = {entry.uid for entry in in_row}
     scope = build_scope([first.place.namespace])._replace(since=first.at.replace(microsecond=0))
     return any(

@@ -50,7 +50,8 @@ def find_accidents(
     """Returns enough open accidents for `limit` rows, or all if fewer. Raises KubectlError."""
     recorded = Cascades(reader.list_always_recorded())
     base = _choose_base_scope(recorded, records)
-    # Each read makes the API server scan the whole history, so the first batch includes `base`.
+    # Each read makes the API server scan the whole history. So if there may be candidates, start
+    # with an empty scope, and read `base` together with the first batch.
     history = reader.read(build_scope(()) if recorded.deletions else base)
     unread = group_into_accidents(find_open_cascades(history, recorded, records))
     batch_size = limit
@@ -70,8 +71,8 @@ def find_accidents(
             return FoundAccidents(
                 history, cascades, accidents=shown, has_more=has_more, always_recorded=recorded
             )
-        # Each round checks the earlier ones' deletions again. So the next takes as many candidates
-        # as would fill the list, if the same share of them is open.
+        # Each round checks all earlier candidates again, so the batches grow fast. If the list is
+        # only a tenth full, the next batch is ten times as large.
         batch_size *= max(3, limit // max(len(accidents), 1))
 
 
@@ -82,8 +83,9 @@ def _find_scope(cascades: Cascades, roots: Iterable[HistoryEntry]) -> HistorySco
 def _choose_base_scope(recorded: Cascades, records: Sequence[DeletionRecord]) -> HistoryScope:
     """Returns the part of the history that the list needs whichever accidents it shows.
 
-    If `recordDeletions: Always` has recorded nothing, only the records' deletions matter, and those
-    of objects with the same names just before.
+    That is the records' namespaces and the cluster scope. If `recordDeletions: Always` has recorded
+    nothing, the time of the records' deletions is enough, with a few minutes before: `undo shop/db`
+    also selects other kinds named `db` that were deleted just earlier.
     """
     scope = build_scope_of_records(records)
     if recorded.deletions:

@@ -38,8 +38,8 @@ def merge_wide_accidents(
     `find_name` returns the name that selects an accident in a command with several names, or "".
     """
     unmerged = {accident.roots[0]: accident for accident in accidents}
-    # An accident whose object is unreadable is not merged: somebody who is on call for one
-    # namespace needs the command for that one.
+    # An accident whose object is unreadable is not merged. The user may have access to only one
+    # namespace, and then needs a command for that namespace alone.
     live = try_reading_live_objects(reader.cluster, (root.place for root in unmerged))
     readable = [root for root in unmerged if not isinstance(live[root.place], Unreadable)]
     series = group_across_namespaces([unmerged[root].roots for root in readable])
@@ -104,12 +104,12 @@ def _would_undo_more(
     in_accident = set(search.cascades.expand(roots))
     others = [entry for entry in selected if entry not in in_accident and not entry.undo_run]
     others += [entry for entry in search.cascades.expand(others) if entry not in in_accident]
-    # Of the entries not undone, only finished hooks and objects that need no restore are harmless.
+    # Another entry is harmless if it is undone, is a finished hook, or needs no restore.
     for entry in dict.fromkeys(others):
         if entry.name in history.undone:
             continue
         if not (entry.always and entry.name in history.stored):
-            return True
+            return True  # Ordinary entries, and those in unread namespaces, are not examined.
         if not find_finished_hooks(reader, history, [entry]):
             live = try_reading_live_objects(reader.cluster, [entry.place])
             steps = plan_undo(reader.load_bodies(history, [entry]), live)

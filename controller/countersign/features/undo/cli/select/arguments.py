@@ -75,7 +75,7 @@ def select(context: Context, history_filter: HistoryFilter, choose: ChooseDisk) 
 def add_possible_reasons(
     context: Context, history_filter: HistoryFilter, error: UnknownNameError
 ) -> UnknownNameError:
-    """Returns the error with the reasons why the history may lack a correctly spelt name."""
+    """Returns the error, extended by why the history may lack a correctly spelt name."""
     named = {history_filter.namespace or name.partition("/")[0] for name in history_filter.names}
     if unrecorded := named & list_unrecorded_namespaces(context.reader.store.own_namespace):
         return UnknownNameError(
@@ -94,7 +94,8 @@ def _select_by_filter(
     """Selects the changes that the filter matches, and the deletions that its names mean.
 
     `select_changes` does not see the deletions that only `recordDeletions: Always` has recorded. So
-    the names of such deletions are resolved here, and it gets only the other names.
+    the names of such deletions are resolved here: first names of entries (`change-...`), and then
+    names of objects. `select_changes` gets the remaining names.
     """
     causes = []
     other_names = []
@@ -144,10 +145,11 @@ def _read_facts(
     history_filter: HistoryFilter,
     approved: Mapping[str, HistoryEntry],
 ) -> NameFacts:
-    """Reads what names.py needs to know. For `approved`, see `NameFacts.approved`."""
+    """Reads what names.py needs in order to decide what the filter's names mean."""
     cluster = context.cluster
     named = list_records_named(context.records, history_filter.qualify(history_filter.names[0]))
     cascades = Cascades(())
+    # Only rules 1 and 2 of `decide_name` need the cascades, which cost requests to read.
     has_namespaced_target = any(record.target.namespace for record in named)
     if history.has_always_recorded(history.scope) or has_namespaced_target:
         cascades = read_cascades(context.reader, history, history.scope)
@@ -177,7 +179,8 @@ def _select_by_name(
     """Asks `decide_name` what the filter's only name means, and selects that."""
     name = history_filter.qualify(history_filter.names[0])
     retained = facts.disks.get(name, ())
-    # With `--replace`, the user wants the deleted object in place of the newer one.
+    # If a deleted object was created again, `--created` makes its name mean the creation. But with
+    # `--replace`, the user wants the deleted object in place of the newer one.
     created = context.options.created and not context.options.replace
     meaning = decide_name(facts, history_filter.names[0], history_filter.namespace, created=created)
     match meaning:

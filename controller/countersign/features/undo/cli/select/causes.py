@@ -57,8 +57,8 @@ def _leave_out_hooks(
 ) -> Selection:
     """Takes the finished hooks of Helm and Argo CD out of the causes, and adds a warning.
 
-    It looks only at `filtered`, the causes that a filter has matched. So a hook is still restored
-    if the user names it.
+    Only the causes in `filtered` are checked, which flags such as `--since` have selected. So a
+    hook is still restored if the user names it.
     """
     hooks = find_finished_hooks(context.reader, selection.history, filtered)
     if not hooks:
@@ -105,7 +105,7 @@ def add_causes(context: Context, history_filter: HistoryFilter, selection: Selec
         return selection
     entries = [*deleted, *selection.causes]
     scope = build_scope_of_effects(entry.place.effective_namespace for entry in entries)
-    if history_filter.by:
+    if history_filter.by:  # `--by` may also match deletions in namespaces with nothing selected.
         scope = join_scopes(scope, selection.history.scope)
     history = context.reader.widen(selection.history, scope)
     selection = selection._replace(history=history)
@@ -148,7 +148,7 @@ def _list_selected_deletions(context: Context, selection: Selection) -> list[His
     for record in selection.records:
         entries += list_entries_of_record(selection.history, record)
     created = {entry.uid for entry in entries if entry.operation == CREATE}
-    if not context.options.created:
+    if not context.options.created:  # With `--created`, the user wants every created object gone.
         created -= find_created_objects_to_keep(entries, selection.records)
     return [entry for entry in entries if entry.operation == DELETE and entry.uid not in created]
 

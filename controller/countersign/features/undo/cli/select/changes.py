@@ -132,7 +132,10 @@ def _check_one_namespace(names: Sequence[str], entries: Sequence[HistoryEntry]) 
 def _keep_latest_of_each_name(
     context: Context, history_filter: HistoryFilter, changes: Sequence[RecordedChange]
 ) -> list[RecordedChange]:
-    """Leaves selected each named object's latest stored change, and all of a named undo run."""
+    """Deselects all but each named object's latest change that the API server really stored.
+
+    The name of an undo run keeps all changes of that run selected.
+    """
     places = (change.entry.place for change in changes)
     live = try_reading_live_objects(context.cluster, places)
     meant = set()
@@ -143,7 +146,7 @@ def _keep_latest_of_each_name(
     for group in group_changes_by_object(changes):
         presence = live[group[-1].entry.place]
         stored = group
-        if not isinstance(presence, Unreadable):  # Otherwise its step reports the failed read.
+        if not isinstance(presence, Unreadable):  # The plan will report an unreadable object.
             stored = select_changes_persisted_by_api_server(group, get_document(presence))
         selected = [change.entry for change in stored if change.selected]
         for name in history_filter.names:

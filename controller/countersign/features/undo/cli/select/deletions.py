@@ -1,7 +1,9 @@
 """Finds the deletion records that the user means, and the entries and copies that belong to them.
 
 A record may exist before its deletion is made, and an approval may never be used. A deletion that
-really took place is called *executed*. The functions raise CountersignError.
+really took place is called *executed*. A record's *target* is the deleted object. Only the record
+of an approved deletion has a `scope`, which says which history entries belong to it.
+The functions raise CountersignError.
 """
 
 from collections.abc import Iterable, Mapping, Sequence
@@ -85,7 +87,6 @@ def build_scope_of_records(records: Iterable[DeletionRecord]) -> HistoryScope:
 
 
 def list_entries_of_record(history: History, record: DeletionRecord) -> list[HistoryEntry]:
-    """Returns the entries of an approved deletion. Other records have no scope, and no entries."""
     if not record.scope:
         return []
     history.check_readable()
@@ -113,8 +114,8 @@ def load_changes_of_record(
 def _revert_trigger(change: RecordedChange, saved: RecordedChange) -> RecordedChange:
     """Gives the copy of a PVC the labels and annotations that its record has `saved`.
 
-    The *trigger* is an update of these that made another tool delete the PVC. The history's copy
-    is from after that update, so the tool would delete the restored PVC again.
+    Some tools delete a PVC when a label or an annotation changes. That update is the *trigger*. The
+    history's copy is from after the trigger, so the tool would delete the restored PVC again.
     """
     deleted = get_mapping(change.body, "object")
     if change.entry.place != saved.entry.place or not deleted:
@@ -146,9 +147,10 @@ def try_selecting_executed(
 ) -> ExecutedRecords:
     """Returns the records of executed deletions, and the reads that failed.
 
-    A record is left out only if its deletion is known never to have been made. An approved deletion
-    of a namespace also allows deleting its objects one by one, so it counts as executed once one of
-    them is gone. The history must cover the namespaces that are targets.
+    A record is in doubt if its target is still alive, or outlived its approval (`is_unused`). It
+    still counts as executed if one of its volumes is released, or if a read fails. An approval to
+    delete a namespace also allows deleting its objects one by one, so it counts once one of them is
+    gone. `history` must cover the namespaces that are targets.
     """
     allowed = [record for record in records if record.kind is not RecordKind.RELEASED]
     targets, failed = try_reading_targets(cluster, allowed)
@@ -180,7 +182,8 @@ def try_selecting_executed(
 def _has_removed_any_object(cluster: KubectlClient, changes: Sequence[RecordedChange]) -> bool:
     """Whether an object with a selected deletion is gone, terminating, replaced or unreadable.
 
-    Namespaces, PVCs, kinds that start a backup or a job, and undone deletions do not count.
+    Namespaces and PVCs are skipped: the caller has checked the target and its volumes. So are
+    undone deletions, and the kinds that `undo` leaves out because they start a backup or a job.
     """
     entries = []
     for change in changes:
@@ -194,8 +197,8 @@ def _has_removed_any_object(cluster: KubectlClient, changes: Sequence[RecordedCh
         live = live_objects[entry.place]
         if not is_alive(live):
             return True
-        # A copy from the record itself has no UID. A record without the key `history`, as written
-        # before there was a history, has only such copies.
+        # Another UID means that the object was replaced. Copies from the record itself have no
+        # UID, and records from versions without a history have only such copies.
         if entry.uid and entry.uid != get_uid(live.document):
             return True
     return False

@@ -65,8 +65,8 @@ def list_disk_choices(
 ) -> list[list[Disk]]:
     """For each PVC that the name selects, returns the disks among which the user chooses.
 
-    `executed` has the names of the records whose deletions were made.
-    The result is empty if the name is that of an approved deletion, or of one of own work.
+    The result is empty if the name means a whole deletion instead, such as the approved deletion of
+    a namespace. `executed` has the names of the records whose deletions really took place.
     """
     named = find_released_records(records, name)
     targets = [record for record in records if record.display_name == name]
@@ -118,13 +118,15 @@ def describe_other_disks(
 def _drop_outdated(records: Sequence[DeletionRecord]) -> list[DeletionRecord]:
     """Leaves out the PVCs deleted more than `_LONGEST_DELETION` before their owner's last PVC.
 
-    The owner had dropped those earlier, as in a scale-down. `records` has the newest first.
+    The owner no longer used such a PVC, as after a scale-down. A PVC without an owner is always
+    kept. `records` has the newest first, so the first PVC seen of an owner was deleted last.
     """
     last_by_owner: dict[str, datetime] = {}
     current = []
     for record in records:
         for claim in record.unpack_claims():
             owner = min(get_owner_uids(claim.body["object"]), default=record.name)
+            # For a released volume, `approved` is the time at which its PVC was gone.
             last_deleted_at = last_by_owner.setdefault(owner, record.approved)
             if last_deleted_at - record.approved <= _LONGEST_DELETION:
                 current.append(record)

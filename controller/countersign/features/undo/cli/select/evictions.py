@@ -4,6 +4,9 @@ A full history evicts entries from its *pools*, which each have a size limit (hi
 Only the time of the newest evicted entry remains, by pool and user, in the ConfigMap `REACH`. So
 this module describes a selection as periods, such as "Alice's deletions in `shop` since 10:00", and
 checks whether such a time falls into one. That works even if all selected entries are evicted.
+
+The pool ALWAYS has the entries of `recordDeletions: Always`. DELETIONS and UPDATES have ordinary
+entries, and BY_NAMESPACE has the times of these two pools again for each namespace.
 """
 
 from collections.abc import Iterable, Iterator, Sequence
@@ -33,11 +36,13 @@ LONGEST_RELEASE: Final = timedelta(hours=1)
 
 
 class _Period(NamedTuple):
-    """The entries of one pool, namespace and user since a time. The `user` "" means everybody."""
+    """The entries of one pool, namespace and user since a time."""
 
     pool: str
     namespace: str
+    """Empty for cluster-scoped objects, and in the pools DELETIONS and UPDATES."""
     user: str
+    """Empty for all users."""
     since: datetime
 
 
@@ -55,7 +60,7 @@ def find_evicted_users(
         *_list_filtered_periods(context, history_filter, entries),
         *_list_cascade_periods(history, entries, records),
     ]
-    if all(change.is_from_operator for change in selected):
+    if all(change.is_from_operator for change in selected):  # No copy comes from the history.
         periods += _list_periods_of_disks(history_filter, records)
     return _match_periods(context, periods)
 
@@ -85,6 +90,7 @@ def _list_filtered_periods(
     """Yields the periods that `--by`, `--since` and `-n` select."""
     if history_filter.names:
         return
+    # Without `--since`, look back as far as entries are kept. Older ones would have expired anyway.
     lifetimes = [entry.until - entry.at for entry in selected]
     since = history_filter.since or context.now - max(lifetimes, default=DEFAULT_KEEP_DELETED)
     # `--by` may give an agent's username, but the times are stored under the agent's name.
@@ -132,8 +138,8 @@ def _find_deleted_uids(
 ) -> set[str]:
     """Returns the UIDs of the objects that the selected entries deleted, and did not also create.
 
-    It leaves out a namespace whose deletion was approved, and its contents. These are all in the
-    history's pool for approved deletions.
+    It leaves out a namespace whose deletion was approved, and its contents. Their entries are in a
+    pool of their own, so evictions from ALWAYS do not affect them.
     """
     approved = {record.target_uid for record in records if record.is_namespace and record.scope}
     deleted = set()

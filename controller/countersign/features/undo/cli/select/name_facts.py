@@ -1,7 +1,8 @@
 """Reads what the history, the deletion records and the cluster say about the NAMEs of `undo`.
 
-`shop/db` may mean a deleted object, a retained disk or a change. All reads are here, so that
-`decide_name` (names.py) can decide that without a request. The functions raise KubectlError.
+`shop/db` may mean a deleted object, a retained disk or a change. `NameFacts` collects all that
+`decide_name` (names.py) needs to choose among these, so that it sends no request itself.
+The functions raise KubectlError.
 """
 
 from collections import defaultdict
@@ -26,8 +27,6 @@ from countersign.kube.document import JsonObject, get_uid
 
 
 class NameFacts(NamedTuple):
-    """What the history, the deletion records and the cluster say about some names."""
-
     entries: Mapping[str, Sequence[HistoryEntry]]
     """For each name, the history entries that it matches, the oldest first."""
     cascades: Cascades
@@ -40,13 +39,16 @@ class NameFacts(NamedTuple):
     related: Mapping[str, Sequence[DeletionRecord]]
     """The records by their own names, and by those of their targets, namespaces and volumes."""
     executed: frozenset[str]
-    """The names of the records whose deletions were really made, of those the caller checked."""
+    """The names of the records whose deletions took place. An approval may never have been used.
+
+    Records that have nothing to do with the NAMEs may be missing.
+    """
     disks: Mapping[str, Sequence[Disk]]
     """The retained disks by the names of their volumes, PVCs, namespaces and records."""
     approved: Mapping[str, HistoryEntry]
     """For the name of a change request that has no record, the deletion that it has allowed."""
     failed: Mapping[str, FailedRead] = MappingProxyType({})
-    """The failed reads by record name. These records count as `executed` without proof."""
+    """The failed reads by record name. The deletions of these records count as executed."""
 
 
 def read_name_facts(
@@ -61,7 +63,7 @@ def read_name_facts(
     failed: Mapping[str, FailedRead] = MappingProxyType({}),
     volumes: Mapping[str, JsonObject] | None = None,
 ) -> NameFacts:
-    """Returns the facts about the filter's names. The keywords pass what the caller has read.
+    """Returns the facts about the filter's names. It reads live objects, and volumes if needed.
 
     An object that cannot be read counts as deleted. So act on a name only after `check_reads`.
     """
@@ -109,10 +111,11 @@ def list_executed_deletions(facts: NameFacts, name: str) -> list[HistoryEntry]:
 
 
 def check_reads(facts: NameFacts, name: str) -> None:
-    """Raises KubectlError if an object of the name's latest deletion is unreadable (server error).
+    """Raises KubectlError if a server error hides whether the name's latest deletion took place.
 
-    That request may have deleted nothing, and the name would then mean something else. No name
-    means an earlier deletion, or one that an update has followed, so those need not be readable.
+    Only the live object shows whether a request to delete `shop/db` succeeded. If it did not,
+    `undo shop/db` means something else. Earlier deletions are not checked, since a name selects
+    only the latest. If `shop/db` was updated afterwards, it selects none, so nothing is checked.
     """
     deletions = list_executed_deletions(facts, name)
     if not deletions:
@@ -149,7 +152,8 @@ def _match_names(
     """Returns the entries that each of the filter's names matches, the oldest first.
 
     A name is first taken as a namespace or as NAMESPACE/NAME, and only then as anything else, such
-    as KIND/NAME. So the entries of other namespaces never change what such a name means.
+    as KIND/NAME. So if a namespace `secrets` has a recorded object `db`, `secrets/db` means that
+    object, and never a Secret `db` elsewhere.
     """
     oldest_first = sorted(history.list_entries(history.scope), key=lambda entry: entry.at)
     by_object: defaultdict[str, list[HistoryEntry]] = defaultdict(list)
@@ -169,7 +173,7 @@ def _match_names(
         else:
             name_filter = history_filter._replace(names=[name])
             matching = filter(name_filter.matches_entry, by_name.list_candidates(name))
-            # A chart often gives its ClusterRole the name of its namespace.
+            # `shop` means the namespace, even if a chart has also named its ClusterRole `shop`.
             entries[name] = [
                 entry for entry in matching if not (entry.is_cluster_copy and name in namespaces)
             ]
@@ -190,7 +194,8 @@ def find_deletions_of_requests(
 ) -> RequestedDeletions:
     """Finds the deletions that change requests with these names allowed, if they have no record.
 
-    The operator writes no record if the requester deletes before it has seen the approval.
+    A change request asks reviewers for an approval. Usually the operator then writes a record with
+    the request's name, but not if the object is deleted before the operator sees the approval.
     """
     approved = {}
     for name in set(names).difference(record.name for record in records):

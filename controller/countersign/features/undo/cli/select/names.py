@@ -40,7 +40,7 @@ class DeletionInHistory(NamedTuple):
     causes: Sequence[HistoryEntry]
     """The latest deletion of the name comes first, and then those made together with it."""
     records: Sequence[DeletionRecord]
-    """The records of the approved deletions among the causes."""
+    """The records of the approved causes. Empty unless the name means several kinds."""
     namesakes: Sequence[HistoryEntry]
     """All deletions of the name, the oldest first."""
     is_gone: bool
@@ -82,30 +82,31 @@ def decide_name(
 ) -> Meaning:
     """Returns what `undo NAME -n NAMESPACE` means. The first rule that applies decides.
 
-    1. The name of a change that is a deletion means that deletion, with all that it caused.
-    2. An object's name means its latest deletion, with those of other kinds that had the same name.
-       This rule does not apply if one record covers them, or the object has changed since.
-    3. The name of a PVC, a namespace or a volume means its disks that are always retained.
+    1. The name of a deletion's entry (`change-...`) means that deletion, with all that it caused.
+    2. An object's name means its latest deletion. If a StatefulSet and a Service `shop/db` were
+       deleted together, it means both. The rule is skipped if one record covers the whole deletion,
+       or if the object has changed since.
+    3. The name of a PVC, a namespace or a volume means its disks of `retainVolumes: Always`.
     4. The name of a deletion record, or of its target, means the latest executed such deletion.
-    5. The name of a namespace whose approval was not used means nothing.
+    5. The name of a namespace is an error if its deletion was approved, but never made.
     6. The name of a change request without a record means the deletion that it allowed.
     7. Any other name means the latest change that it matches.
 
     Rules 1 and 2 apply only if `recordDeletions: Always` has recorded a part of the deletion, or if
-    several kinds with that name went together, one of them with approval. With `created`, an
-    object has also changed if it was created again.
+    several kinds with that name were deleted together, one of them with approval. `created` is the
+    flag `--created`. With it, rule 2 also counts an object as changed if it was created again.
     """
     qualified = HistoryFilter(namespace=namespace).qualify(name)
     deletion = _find_latest_deletion(facts, name)
     if deletion and not _is_ordinary_change(facts, deletion):
-        # 1.
+        # 1. The entry of a deletion.
         if is_name_of_entry(name, deletion.causes[0]):
             return deletion
-        # 2.
+        # 2. A deleted object.
         is_outdated = _is_outdated(facts, name, deletion, created=created)
         if not (is_outdated or _is_covered_by_one_record(facts, deletion)):
             return _require_one_namespace(name, deletion)
-    # 3.
+    # 3. Retained disks.
     records = facts.related.get(qualified, ())
     released = find_released_records(records, qualified)
     if released and all(record.is_discarded for record in released):
@@ -113,23 +114,23 @@ def decide_name(
     disks = facts.disks.get(qualified, ())
     if choices := list_disk_choices(records, facts.executed, disks, qualified):
         return _require_own_records(choices)
-    # 4.
+    # 4. A deletion with a record. The newest comes first.
     named = list_records_named(records, qualified)
     if executed := [record for record in named if record.name in facts.executed]:
         if executed[0].is_discarded:
             return UnusableName(explain_discarded(executed[0].target_description))
         return DeletionWithRecord(executed[0], executed[1:])
-    # 5.
+    # 5. An unused approval.
     for unused in named:
         if unused.is_namespace:
             return UnusableName(
                 f"Nothing was deleted with the approval for {unused.target_description}, "
                 f"or it is restored. {advise_on_namespace(unused.display_name)}"
             )
-    # 6.
+    # 6. A change request without a record.
     if name in facts.approved:
         return LatestChange(facts.approved[name].name)
-    # 7.
+    # 7. Anything else.
     return LatestChange(name)
 
 
@@ -160,14 +161,14 @@ def _find_latest_deletion(facts: NameFacts, name: str) -> DeletionInHistory | No
     records = []
     if _has_several_kinds(causes):
         records = find_approved_deletions(facts.records, causes)
-    elif last.place.is_namespace:
+    elif last.place.is_namespace:  # A prune may have deleted its contents first, one by one.
         roots = _group_roots(facts.cascades).get(last.namespace_uid or last.uid, ())
         causes = list_deleted_just_before(last, roots)
     is_gone = not isinstance(facts.live[last.place], Present)
     return DeletionInHistory(causes, records, deletions, is_gone=is_gone)
 
 
-@lru_cache(maxsize=1)  # The list asks once for each deleted namespace.
+@lru_cache(maxsize=1)  # ../listing passes the same cascades for each deleted namespace.
 def _group_roots(cascades: Cascades) -> dict[str, list[HistoryEntry]]:
     """Returns the roots by the UID of their namespace."""
     groups: dict[str, list[HistoryEntry]] = {}
@@ -186,12 +187,8 @@ def _has_several_kinds(causes: Sequence[HistoryEntry]) -> bool:
 
 
 def _is_ordinary_change(facts: NameFacts, deletion: DeletionInHistory) -> bool:
-    """Whether rules 1 and 2 leave the deletion to the later rules.
-
-    They do if `recordDeletions: Always` has recorded no part of it, and it is not an approved
-    deletion that went together with other kinds of the same name.
-    """
-    if deletion.records:
+    """Whether the deletion meets neither condition that `decide_name` sets for rules 1 and 2."""
+    if deletion.records:  # Several kinds were deleted together, one of them with approval.
         return False
     return not any(entry.always for entry in facts.cascades.expand(deletion.causes))
 
@@ -215,8 +212,8 @@ def _is_outdated(
 ) -> bool:
     """Whether something has happened to the name since this deletion.
 
-    Either an object with the name was updated, or the deletion was undone and the object is gone
-    again, through a deletion that was not recorded. With `created`, a later creation counts too.
+    Either a namespaced object with the name was updated, or the deletion was undone and the object
+    is gone again, through an unrecorded deletion. With `created`, a later creation counts too.
     """
     last = deletion.causes[0]
     if deletion.is_gone and last.name in facts.undone:
@@ -235,7 +232,7 @@ def _is_recreation(facts: NameFacts, entry: HistoryEntry, deletion: DeletionInHi
     """Whether the entry created the object again, and `--created` deletes it or has deleted it."""
     if entry.operation != CREATE or entry.place.key != deletion.causes[0].place.key:
         return False
-    if entry.place.qualified_resource in DATA_HOLDING_KINDS:
+    if entry.place.qualified_resource in DATA_HOLDING_KINDS:  # `--created` never deletes these.
         return False
     return entry.name in facts.undone or not deletion.is_gone
 

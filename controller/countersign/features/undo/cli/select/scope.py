@@ -22,7 +22,7 @@ from countersign.features.undo.history.entry import DELETE
 
 
 def read_history_for_changes(reader: HistoryReader, history_filter: HistoryFilter) -> History:
-    """Returns the history for `changes`, with entries of `recordDeletions: Always` only by name."""
+    """Returns the history for the command `changes`. Without names, only ordinary entries count."""
     if history_filter.names:
         return read_history_of_names(reader, history_filter)
     return reader.read(_build_scope_of_filter(history_filter)._replace(is_ordinary=True))
@@ -44,6 +44,7 @@ def read_history_for_undo(
     scope = _build_scope_of_filter(history_filter)
     if history_filter.namespace or not history_filter.since:
         return reader.read(scope._replace(since=None))
+    # With `--since` but no `-n`, the recent entries show which namespaces to read in full.
     recent = reader.read(scope)
     recent.check_readable()
     matching = filter(history_filter.matches_entry, recent.list_entries(scope))
@@ -56,7 +57,7 @@ def read_history_of_names(
 ) -> History:
     """Returns a history that covers all that the names match, and named records' namespaces."""
     may_name_kind = any("/" in name or " " in name for name in history_filter.names)
-    if history_filter.namespace and may_name_kind:
+    if history_filter.namespace and may_name_kind:  # A cluster-scoped KIND/NAME ignores `-n`.
         return reader.read(build_scope([history_filter.namespace, CLUSTER_SCOPE]))
     if history_filter.namespace:
         return reader.read(build_scope([history_filter.namespace]))
@@ -85,7 +86,7 @@ def _guess_namespaces(
     for record in records:
         if record.name == name:
             return {record.target.effective_namespace}
-    namespaces = reader.find_namespaces_of(name)
+    namespaces = reader.find_namespaces_of(name)  # Empty unless it names an entry or an undo run.
     if namespaces and not any(record.display_name == name for record in records):
         return namespaces
     # The name may be that of a namespace, or of a cluster-scoped object.
@@ -95,7 +96,8 @@ def _guess_namespaces(
 def _may_be_kind_and_name(history: History, records: Sequence[DeletionRecord], name: str) -> bool:
     """Whether the name may be KIND/NAME, which can match in any namespace.
 
-    `secrets/db` may be, unless something named `db` is known in a namespace `secrets`.
+    `secrets/db` may mean any Secret `db`, unless an object `db` is known in a namespace `secrets`.
+    A name such as `Secret shop/db` always has its namespace before the slash.
     """
     first, slash, _ = name.partition("/")
     if not slash or " " in first or any(record.display_name == name for record in records):
