@@ -53,10 +53,10 @@ def group_across_namespaces(accidents: Sequence[Roots]) -> list[list[Roots]]:
     groups = defaultdict(list)
     alone = []
     for roots in sorted(accidents, key=lambda roots: roots[0].at, reverse=True):
-        first = roots[-1]
-        series = {ends[root] for root in roots if root.username == first.username}
-        if not first.is_by_kubernetes and len(series) == 1:
-            groups[ends[first]].append(roots)
+        earliest = roots[-1]
+        series = {ends[root] for root in roots if root.username == earliest.username}
+        if not earliest.is_by_kubernetes and len(series) == 1:
+            groups[ends[earliest]].append(roots)
         else:
             alone.append([roots])
     return [*groups.values(), *alone]
@@ -65,13 +65,13 @@ def group_across_namespaces(accidents: Sequence[Roots]) -> list[list[Roots]]:
 def _find_ends_of_series(roots: Iterable[HistoryEntry]) -> dict[HistoryEntry, HistoryEntry]:
     """Maps each root to the last root of its series, which identifies that series."""
     ends: dict[HistoryEntry, HistoryEntry] = {}
-    following: dict[str, HistoryEntry] = {}
+    next_by_user: dict[str, HistoryEntry] = {}
     for root in sorted(roots, key=lambda root: root.at, reverse=True):
-        later = following.get(root.username, root)
+        later = next_by_user.get(root.username, root)
         end = ends.get(later, root)
         goes_on = later.at - root.at <= _LONGEST_PAUSE and end.at - root.at <= _LONGEST_SERIES
         ends[root] = end if goes_on else root
-        following[root.username] = root
+        next_by_user[root.username] = root
     return ends
 
 

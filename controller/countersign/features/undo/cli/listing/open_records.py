@@ -72,7 +72,7 @@ def list_open_records(
     stays open if one of its volumes is released, and no newer record lists that volume.
     """
     latest_uids = {entry.place.key: entry.uid for entry in search.cascades.deletions.values()}
-    described = []
+    candidates = []
     seen_volumes: set[str] = set()
     unmarked: dict[str, list[HistoryEntry]] = {}
     for record in records:
@@ -81,7 +81,7 @@ def list_open_records(
         if record.is_discarded:
             continue
         listed = _build_open_record(search, record, volumes, failed.get(record.name))
-        described.append(listed)
+        candidates.append(listed)
         retained = {name: volumes.by_name[name] for name in volume_names if name in volumes.by_name}
         may_have_disk = record.has_released_volume(retained) or (volume_names and volumes.error)
         if _has_undo_begun(search.history, record, listed.target) and not may_have_disk:
@@ -90,10 +90,10 @@ def list_open_records(
     copies = {entry: [entry] for entry in chain.from_iterable(unmarked.values())}
     unrestored = set(select_unrestored(reader, search.history, copies))
     open_records = []
-    for listed in described:
-        if listed.record.name not in unmarked:
+    for listed in candidates:
+        if listed.record.name not in unmarked:  # No undo has begun, or a disk may be left.
             open_records.append(listed)
-        elif not unrestored.isdisjoint(unmarked[listed.record.name]):
+        elif any(entry in unrestored for entry in unmarked[listed.record.name]):
             open_records.append(listed._replace(is_partly_restored=True))
     return open_records
 

@@ -41,16 +41,17 @@ def fold_reactions(
     volumes: Mapping[str, JsonObject],
 ) -> AccidentsAndRecords:
     """Moves reactions from the accidents to the records. `records` has the newest first."""
-    approved: defaultdict[str, dict[HistoryEntry, str]] = defaultdict(dict)
+    targets_by_namespace: defaultdict[str, dict[HistoryEntry, str]] = defaultdict(dict)
     for listed in records:
         record = listed.record
         if record.kind is not RecordKind.RELEASED and listed.target and record.target.namespace:
-            approved[record.target.namespace][listed.target] = record.name
+            targets_by_namespace[record.target.namespace][listed.target] = record.name
     record_by_uid = _map_uids_to_records(reader, search, records, volumes)
     reactions: defaultdict[str, list[HistoryEntry]] = defaultdict(list)
     accidents = []
     for roots in search.accidents:
-        record_by_root = _match_reactions(roots, approved[roots[0].place.namespace], record_by_uid)
+        record_by_target = targets_by_namespace[roots[0].place.namespace]
+        record_by_root = _match_reactions(roots, record_by_target, record_by_uid)
         for root, name in record_by_root.items():
             reactions[name].append(root)
         if unmatched := [root for root in roots if root not in record_by_root]:
@@ -119,16 +120,16 @@ def _may_be_reaction(claim: HistoryEntry, record: DeletionRecord) -> bool:
 
 
 def _match_reactions(
-    roots: Roots, approved: Mapping[HistoryEntry, str], record_by_uid: Mapping[str, str]
+    roots: Roots, record_by_target: Mapping[HistoryEntry, str], record_by_uid: Mapping[str, str]
 ) -> dict[HistoryEntry, str]:
     """Returns those roots of one accident that are reactions, each with the name of its record.
 
-    `approved` has the deletions of the targets in that namespace, with the names of their records.
+    `record_by_target` maps the deletion of each target in that namespace to its record's name.
     A root reacts to a target if another user deleted it soon after that target, or soon after the
     previous reaction to that target. A match in `record_by_uid` takes precedence over times.
     """
     record_by_root = {}
-    last_event = {target: target.at for target in approved}
+    last_event = {target: target.at for target in record_by_target}
     for root in reversed(roots):  # The oldest first.
         candidates = []
         for target, last_at in last_event.items():
@@ -140,7 +141,7 @@ def _match_reactions(
         elif candidates:
             # Operators name parts after their object, so a matching name beats the latest target.
             cause = max(candidates, key=lambda target: (_is_named_after(root, target), target.at))
-            record_by_root[root] = approved[cause]
+            record_by_root[root] = record_by_target[cause]
             last_event[cause] = root.at
         elif not is_by_controller(root):
             # A person or an agent deleted this. Later roots react to it, not to earlier targets.

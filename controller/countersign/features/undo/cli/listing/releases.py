@@ -26,12 +26,12 @@ def list_uninstalled_releases(
     `helm uninstall` sets the status of the highest revision before it deletes any revision. So the
     copy of the highest one tells an uninstall from other deletions.
     """
-    latest = {}
+    highest_revisions = {}
     for entry in sorted(deletions, key=lambda entry: parse_revision_name(entry.place)):
         if release := parse_revision_name(entry.place).release:
-            latest[release] = entry
+            highest_revisions[release] = entry
     uninstalled = []
-    for change in reader.load_bodies(history, list(latest.values())):
+    for change in reader.load_bodies(history, list(highest_revisions.values())):
         status = get_string(change.body, "object", "metadata", "labels", "status")
         if status in ("uninstalling", "uninstalled"):
             uninstalled.append(parse_revision_name(change.entry.place).release)

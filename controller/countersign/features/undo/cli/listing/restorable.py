@@ -91,16 +91,16 @@ def print_restorable_deletions(
     # Find what is left to restore, and group it.
     search = find_accidents(reader, records, sys.maxsize if list_all else _MAX_ACCIDENTS)
     history = search.history
-    executed, failed = try_selecting_executed(cluster, reader, history, records)
-    restorable = list_open_records(reader, search, executed, volumes, failed)
-    search, restorable = fold_reactions(reader, search, restorable, volumes.by_name)
+    executed_records, failed_reads = try_selecting_executed(cluster, reader, history, records)
+    open_records = list_open_records(reader, search, executed_records, volumes, failed_reads)
+    search, open_records = fold_reactions(reader, search, open_records, volumes.by_name)
     context = Context(cluster, terminal, UndoOptions(), now=now, reader=reader, records=records)
     accidents = fold_accidents(context, search)
     # Collect the names that the commands may use, and read the facts that decide their meanings.
     names: set[str] = set()
     for accident in accidents:
         names.update(_group_by_name(accident.roots))
-    for listed in restorable:
+    for listed in open_records:
         names.update((listed.record.display_name, *listed.record.namespaces))
     facts = read_name_facts(
         cluster,
@@ -108,8 +108,8 @@ def print_restorable_deletions(
         HistoryFilter(names=sorted(names)),
         cascades=search.cascades,
         records=records,
-        executed=executed,
-        approved={},
+        executed_records=executed_records,
+        deletions_by_request={},
         volumes=volumes.by_name,
     )
     # Choose the rows, and print them.
@@ -120,7 +120,7 @@ def print_restorable_deletions(
         shown = choose_accidents(([accident.roots] for accident in accidents), _MAX_ACCIDENTS)
         accidents = [accident for accident in accidents if accident.roots in shown]
     rows = [_build_accident_row(reader, facts, history, accident) for accident in accidents]
-    rows = _add_records(facts, history, rows, restorable, volumes.by_name)
+    rows = _add_records(facts, history, rows, open_records, volumes.by_name)
     print_deletion_list(terminal, add_states(reader, history, rows), now, has_more=has_more)
     for warning in mention_gaps(context, HistoryFilter()):
         terminal.print_line(style_yellow(warning))
@@ -138,16 +138,15 @@ def _add_records(
     A disk that was released in an accident gets no row of its own, since the accident's command
     restores it too.
     """
-    disks = {
-        listed.record.target_uid: listed.record for listed in records if not listed.record.scope
-    }
+    unapproved_records = [listed.record for listed in records if not listed.record.scope]
+    disks_by_uid = {record.target_uid: record for record in unapproved_records}
     rows = []
     covered: set[str] = set()
     for row in accidents:
-        row_disks = [disks[entry.uid] for entry in row.deletions if entry.uid in disks]
+        disks = [disks_by_uid[entry.uid] for entry in row.deletions if entry.uid in disks_by_uid]
         released: list[RecordedVolume] = []
         until = row.until
-        for record in row_disks:
+        for record in disks:
             covered.add(record.name)
             released += record.volumes
             until = min(until, record.until)
@@ -236,7 +235,8 @@ def _means_deletions(facts: NameFacts, meaning: Meaning, roots: Sequence[History
             for cause in causes:
                 if cause not in in_row and is_server_error(facts.live.get(cause.place)):
                     return False
-            return causes[0] in in_row and set(facts.cascades.expand(causes)).issuperset(roots)
+            latest = causes[0]
+            return latest in in_row and set(facts.cascades.expand(causes)).issuperset(roots)
         case _:
             targets = {record.target_uid for record in _list_meant_records(meaning)}
             return targets.issuperset(root.uid for root in roots)
@@ -268,8 +268,8 @@ def _group_by_name(roots: Sequence[HistoryEntry]) -> dict[str, list[HistoryEntry
 def _find_name(facts: NameFacts, roots: Sequence[HistoryEntry]) -> str:
     """Returns the name that selects these deletions in a command with several names, or ""."""
     name = _name_object(roots[0].place)
-    is_named = _means_deletions(facts, decide_one_of_several_names(facts, name), roots)
-    return name if is_named and name.isprintable() else ""
+    selects_roots = _means_deletions(facts, decide_one_of_several_names(facts, name), roots)
+    return name if selects_roots and name.isprintable() else ""
 
 
 def _format_arguments(facts: NameFacts, roots: Sequence[HistoryEntry]) -> str:
@@ -284,14 +284,14 @@ def _format_arguments(facts: NameFacts, roots: Sequence[HistoryEntry]) -> str:
         names = [_find_name(facts, group) or group[0].name for _, group in sorted(groups.items())]
         return shlex.join(names)
     last = roots[0]
-    is_named = _means_deletions(facts, decide_name(facts, _name_object(last.place)), roots)
+    selects_roots = _means_deletions(facts, decide_name(facts, _name_object(last.place)), roots)
     name = shlex.quote(_name_object(last.place))
     if len(roots) == 1 or not last.place.namespace:
-        return name if is_named and name.isprintable() else last.name
+        return name if selects_roots and name.isprintable() else last.name
     if all(root.username == last.username for root in roots):
         since = render_time(roots[-1].at)
         return shlex.join(["-n", last.place.namespace, "--by", last.username, "--since", since])
-    return name if is_named else format_all_deletions_flags(roots)
+    return name if selects_roots else format_all_deletions_flags(roots)
 
 
 def _build_record_rows(

@@ -59,14 +59,16 @@ def select(context: Context, history_filter: HistoryFilter, choose: ChooseDisk) 
     history = read_history_for_undo(context.reader, history_filter, context.records)
     if context.options.all_deletions:
         return select_all_deletions(context, history, history_filter)
-    history, approved = find_deletions_of_requests(
+    history, deletions_by_request = find_deletions_of_requests(
         context.cluster, context.reader, history, context.records, history_filter.names
     )
     try:
         if len(history_filter.names) == 1 and not (history_filter.by or history_filter.since):
-            facts = _read_facts(context, history, history_filter, approved)
+            facts = _read_facts(context, history, history_filter, deletions_by_request)
             return _select_by_name(context, history, history_filter, facts, choose)
-        names = [approved[name].name if name in approved else name for name in history_filter.names]
+        # The name of a change request stands for the entry of the deletion that it allowed.
+        entry_names = {request: entry.name for request, entry in deletions_by_request.items()}
+        names = [entry_names.get(name, name) for name in history_filter.names]
         return _select_by_filter(context, history, history_filter._replace(names=names))
     except UnknownNameError as error:
         raise add_possible_reasons(context, history_filter, error) from None
@@ -118,9 +120,9 @@ def _select_by_filter(
     if other_names:
         selection = select_changes(context, history, history_filter._replace(names=other_names))
     cascades = read_cascades(context.reader, history, history.scope)
-    selected = [change.entry for change in selection.changes if change.selected]
-    selected += [cause for cause in causes if not cause.always]
-    records = find_approved_deletions(context.records, selected)
+    ordinary_entries = [change.entry for change in selection.changes if change.selected]
+    ordinary_entries += [cause for cause in causes if not cause.always]
+    records = find_approved_deletions(context.records, ordinary_entries)
     return selection._replace(records=records, causes=causes, cascades=cascades)
 
 
@@ -128,7 +130,7 @@ def _find_deletions_of_objects(
     context: Context, history: History, history_filter: HistoryFilter
 ) -> dict[str, Sequence[HistoryEntry]]:
     """Maps each name that means a deleted object to its deletions, and omits the other names."""
-    facts = _read_facts(context, history, history_filter, approved={})
+    facts = _read_facts(context, history, history_filter, deletions_by_request={})
     deletions = {}
     for name in history_filter.names:
         meaning = decide_one_of_several_names(facts, name, created=context.options.created)
@@ -143,7 +145,7 @@ def _read_facts(
     context: Context,
     history: History,
     history_filter: HistoryFilter,
-    approved: Mapping[str, HistoryEntry],
+    deletions_by_request: Mapping[str, HistoryEntry],
 ) -> NameFacts:
     """Reads what names.py needs in order to decide what the filter's names mean."""
     cluster = context.cluster
@@ -153,16 +155,16 @@ def _read_facts(
     has_namespaced_target = any(record.target.namespace for record in named)
     if history.has_always_recorded(history.scope) or has_namespaced_target:
         cascades = read_cascades(context.reader, history, history.scope)
-    executed, failed = try_selecting_executed(cluster, context.reader, history, named)
+    executed_records, failed_reads = try_selecting_executed(cluster, context.reader, history, named)
     facts = read_name_facts(
         cluster,
         history,
         history_filter,
         cascades=cascades,
         records=context.records,
-        executed=executed,
-        approved=approved,
-        failed=failed,
+        executed_records=executed_records,
+        deletions_by_request=deletions_by_request,
+        failed_reads=failed_reads,
     )
     for name in history_filter.names:
         check_reads(facts, name)
@@ -205,8 +207,8 @@ def _select_by_name(
                 SelectionKind.DISKS, history, changes=claims, records=records, notes=notes
             )
         case DeletionWithRecord(record, older):
-            if record.name in facts.failed:
-                facts.failed[record.name].check(record)
+            if record.name in facts.failed_reads:
+                facts.failed_reads[record.name].check(record)  # May raise the read's error.
             notes = describe_other_disks(facts.records, retained, name, ())
             notes += describe_older_deletions(name, older)
             return Selection(SelectionKind.DELETION, history, records=[record], notes=notes)

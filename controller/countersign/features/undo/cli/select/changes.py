@@ -138,22 +138,22 @@ def _keep_latest_of_each_name(
     """
     places = (change.entry.place for change in changes)
     live = try_reading_live_objects(context.cluster, places)
-    meant = set()
+    kept_names = set()
     for change in changes:
         undo_run = change.entry.undo_run
         if change.selected and undo_run and undo_run in history_filter.names:
-            meant.add(change.entry.name)
+            kept_names.add(change.entry.name)
     for group in group_changes_by_object(changes):
         presence = live[group[-1].entry.place]
-        stored = group
+        stored_changes = group
         if not isinstance(presence, Unreadable):  # The plan will report an unreadable object.
-            stored = select_changes_persisted_by_api_server(group, get_document(presence))
-        selected = [change.entry for change in stored if change.selected]
+            stored_changes = select_changes_persisted_by_api_server(group, get_document(presence))
+        selected = [change.entry for change in stored_changes if change.selected]
         for name in history_filter.names:
             matching = [entry for entry in selected if history_filter.matches_name(name, entry)]
             if matching:
-                meant.add(matching[-1].name)
-    return [change._replace(selected=change.entry.name in meant) for change in changes]
+                kept_names.add(matching[-1].name)
+    return [change._replace(selected=change.entry.name in kept_names) for change in changes]
 
 
 def find_created_objects_to_keep(
@@ -165,10 +165,10 @@ def find_created_objects_to_keep(
     not if the deletion was approved, or was somebody else's. Only a creation that is the first
     entry for its name counts: if the object replaced an earlier one, that one is restored instead.
     """
-    approved: set[str] = set()
+    approved_uids: set[str] = set()
     for record in records:
         if record.scope and not record.is_namespace:
-            approved |= record.scope.uids
+            approved_uids |= record.scope.uids
     by_object: defaultdict[str, list[HistoryEntry]] = defaultdict(list)
     for entry in sorted(entries, key=lambda entry: entry.at):
         by_object[entry.place.key].append(entry)
@@ -180,6 +180,6 @@ def find_created_objects_to_keep(
             if entry.operation != DELETE or entry.uid != creation.uid:
                 continue
             is_by_another = not entry.is_by_kubernetes and entry.author != creation.author
-            if is_by_another or entry.is_approved or entry.uid in approved:
+            if is_by_another or entry.is_approved or entry.uid in approved_uids:
                 kept.add(entry.uid)
     return kept

@@ -67,11 +67,11 @@ def find_approved_deletions(
     records: Sequence[DeletionRecord], entries: Iterable[HistoryEntry]
 ) -> list[DeletionRecord]:
     """Returns the records whose targets the entries deleted, even if a target is back already."""
-    gone = {entry.uid for entry in entries if entry.operation == DELETE}
+    deleted_uids = {entry.uid for entry in entries if entry.operation == DELETE}
     return [
         record
         for record in records
-        if record.scope and not record.is_unused and record.target_uid in gone
+        if record.scope and not record.is_unused and record.target_uid in deleted_uids
     ]
 
 
@@ -152,10 +152,13 @@ def try_selecting_executed(
     delete a namespace also allows deleting its objects one by one, so it counts once one of them is
     gone. `history` must cover the namespaces that are targets.
     """
-    allowed = [record for record in records if record.kind is not RecordKind.RELEASED]
-    targets, failed = try_reading_targets(cluster, allowed)
-    alive = {get_uid(target) for target in targets if not is_terminating(target)}
-    doubtful = [record for record in allowed if record.target_uid in alive or record.is_unused]
+    # The record of a released volume needs no check: it exists because its PVC was deleted.
+    to_check = [record for record in records if record.kind is not RecordKind.RELEASED]
+    targets, failed = try_reading_targets(cluster, to_check)
+    alive_uids = {get_uid(target) for target in targets if not is_terminating(target)}
+    doubtful = [
+        record for record in to_check if record.target_uid in alive_uids or record.is_unused
+    ]
     volumes: Mapping[str, JsonObject] = {}
     try:
         volumes = read_volumes_of(cluster, doubtful)

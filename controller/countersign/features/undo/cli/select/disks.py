@@ -68,17 +68,17 @@ def list_disk_choices(
     The result is empty if the name means a whole deletion instead, such as the approved deletion of
     a namespace. `executed` has the names of the records whose deletions really took place.
     """
-    named = find_released_records(records, name)
-    targets = [record for record in records if record.display_name == name]
-    if any(name in record.namespaces for record in named):  # The name is a namespace's.
-        if any(record.is_namespace and record.name in executed for record in targets):
+    released = find_released_records(records, name)
+    records_of_object = [record for record in records if record.display_name == name]
+    if any(name in record.namespaces for record in released):  # The name is a namespace's.
+        if any(record.is_namespace and record.name in executed for record in records_of_object):
             return []
-        return _group_by_claim(_drop_outdated(named), disks)
-    if any(record in targets for record in named):  # The name is a PVC's.
-        return _group_by_claim(named, disks)
-    if targets:  # A deleted object takes precedence over a volume with the same name.
+        return _group_by_claim(_drop_outdated(released), disks)
+    if any(record.display_name == name for record in released):  # The name is a PVC's.
+        return _group_by_claim(released, disks)
+    if records_of_object:  # A deleted object takes precedence over a volume with the same name.
         return []
-    return [[disk] for disk in disks if name == disk.name or disk.record in named]
+    return [[disk] for disk in disks if name == disk.name or disk.record in released]
 
 
 def _group_by_claim(named: Sequence[DeletionRecord], disks: Sequence[Disk]) -> list[list[Disk]]:

@@ -101,6 +101,7 @@ def _list_filtered_periods(
         else:
             yield _Period(DELETIONS, "", user, since)
             yield _Period(UPDATES, "", user, since)
+    # Only these combinations of flags select entries of `recordDeletions: Always` (causes.py).
     if (history_filter.by or context.options.all_deletions) and history_filter.since:
         namespace = history_filter.namespace or ANY_NAMESPACE
         yield _Period(ALWAYS, namespace, history_filter.by, history_filter.since)
@@ -114,14 +115,14 @@ def _list_cascade_periods(
     The history counts an evicted effect for the user who began its cascade, and not for the
     controller that deleted the object. So each period has the user of a cascade's first deletion.
     """
-    deleted = _find_deleted_uids(selected, records)
+    deleted_uids = _find_deleted_uids(selected, records)
     scope = build_scope(entry.place.effective_namespace for entry in selected)
     cascades = Cascades([*history.list_entries(scope), *selected])
     for root in cascades.roots:
         if root.is_by_kubernetes:
             continue
         causes = [entry for entry in cascades.expand([root]) if cascades.has_effects(entry)]
-        is_selected = any(cause.uid in deleted for cause in (root, *causes))
+        is_selected = any(cause.uid in deleted_uids for cause in (root, *causes))
         if not is_selected:
             continue
         since = root.at

@@ -36,18 +36,18 @@ class NameFacts(NamedTuple):
     """The objects that now have the names of the deleted ones in `entries`."""
     records: Sequence[DeletionRecord]
     """All deletion records, the newest first."""
-    related: Mapping[str, Sequence[DeletionRecord]]
+    records_by_name: Mapping[str, Sequence[DeletionRecord]]
     """The records by their own names, and by those of their targets, namespaces and volumes."""
-    executed: frozenset[str]
+    executed_record_names: frozenset[str]
     """The names of the records whose deletions took place. An approval may never have been used.
 
     Records that have nothing to do with the NAMEs may be missing.
     """
     disks: Mapping[str, Sequence[Disk]]
     """The retained disks by the names of their volumes, PVCs, namespaces and records."""
-    approved: Mapping[str, HistoryEntry]
+    deletions_by_request: Mapping[str, HistoryEntry]
     """For the name of a change request that has no record, the deletion that it has allowed."""
-    failed: Mapping[str, FailedRead] = MappingProxyType({})
+    failed_reads: Mapping[str, FailedRead] = MappingProxyType({})
     """The failed reads by record name. The deletions of these records count as executed."""
 
 
@@ -58,9 +58,9 @@ def read_name_facts(
     *,
     cascades: Cascades,
     records: Sequence[DeletionRecord],
-    executed: Sequence[DeletionRecord],
-    approved: Mapping[str, HistoryEntry],
-    failed: Mapping[str, FailedRead] = MappingProxyType({}),
+    executed_records: Sequence[DeletionRecord],
+    deletions_by_request: Mapping[str, HistoryEntry],
+    failed_reads: Mapping[str, FailedRead] = MappingProxyType({}),
     volumes: Mapping[str, JsonObject] | None = None,
 ) -> NameFacts:
     """Returns the facts about the filter's names. It reads live objects, and volumes if needed.
@@ -72,25 +72,24 @@ def read_name_facts(
     for matching in entries.values():
         deleted.update(entry.place for entry in matching if entry.operation == DELETE)
     live = try_reading_live_objects(cluster, deleted)
-    related = _index_records(records)
+    records_by_name = _index_records(records)
+    qualified_names = [history_filter.qualify(name) for name in history_filter.names]
     disks = []
-    for name in map(history_filter.qualify, history_filter.names):
-        if is_name_of_disks(related.get(name, ()), name):
-            if volumes is None:
-                volumes = read_volumes_of(cluster, records)
-            disks = list_disks(records, volumes)
-            break
+    if any(is_name_of_disks(records_by_name.get(name, ()), name) for name in qualified_names):
+        if volumes is None:
+            volumes = read_volumes_of(cluster, records)
+        disks = list_disks(records, volumes)
     return NameFacts(
         entries=entries,
         cascades=cascades,
         undone=history.undone,
         live=live,
         records=records,
-        related=related,
-        executed=frozenset(record.name for record in executed),
+        records_by_name=records_by_name,
+        executed_record_names=frozenset(record.name for record in executed_records),
         disks=_index_disks(disks),
-        approved=approved,
-        failed=failed,
+        deletions_by_request=deletions_by_request,
+        failed_reads=failed_reads,
     )
 
 
@@ -101,7 +100,8 @@ def list_executed_deletions(facts: NameFacts, name: str) -> list[HistoryEntry]:
     """
     deletions = []
     for entry in facts.entries[name]:
-        if facts.cascades.deletions.get(entry.uid) != entry:
+        last_attempt_to_delete = facts.cascades.deletions.get(entry.uid)
+        if entry != last_attempt_to_delete:
             continue
         live = facts.live[entry.place]
         has_survived = is_alive(live) and get_uid(live.document) == entry.uid
@@ -118,16 +118,20 @@ def check_reads(facts: NameFacts, name: str) -> None:
     only the latest. If `shop/db` was updated afterwards, it selects none, so nothing is checked.
     """
     deletions = list_executed_deletions(facts, name)
-    if not deletions:
+    if not deletions or is_updated_after(facts, name, deletions[-1]):
         return
-    for entry in facts.entries[name]:
-        is_update = entry.operation == UPDATE and entry.place.namespace and not entry.undo_run
-        if is_update and entry.at > deletions[-1].at:
-            return
-    for entry in list_namesakes(deletions[-1], deletions):
+    deleted_together = list_namesakes(deletions[-1], deletions)
+    for entry in deleted_together:
         live = facts.live[entry.place]
         if is_server_error(live):
             raise KubectlError(f"Cannot read {entry.place.display_name}: {live.error}")
+
+
+def is_updated_after(facts: NameFacts, name: str, deletion: HistoryEntry) -> bool:
+    """Whether a namespaced object with this name was updated later, other than by `undo`."""
+    later = [entry for entry in facts.entries[name] if entry.at > deletion.at]
+    updates = [entry for entry in later if entry.operation == UPDATE and not entry.undo_run]
+    return any(update.place.namespace for update in updates)
 
 
 def _index_records(records: Sequence[DeletionRecord]) -> dict[str, list[DeletionRecord]]:
@@ -197,7 +201,7 @@ def find_deletions_of_requests(
     A change request asks reviewers for an approval. Usually the operator then writes a record with
     the request's name, but not if the object is deleted before the operator sees the approval.
     """
-    approved = {}
+    deletions = {}
     for name in set(names).difference(record.name for record in records):
         requested = read_requested_deletion(cluster, name)
         if requested is None:
@@ -210,5 +214,5 @@ def find_deletions_of_requests(
             if entry.operation == DELETE and entry.is_approved and entry.uid == requested.uid
         ]
         if attempts:
-            approved[name] = max(attempts, key=lambda entry: entry.at)
-    return RequestedDeletions(history, approved)
+            deletions[name] = max(attempts, key=lambda entry: entry.at)
+    return RequestedDeletions(history, deletions)

@@ -28,9 +28,13 @@ from countersign.features.undo.cli.select.disks import (
     find_released_records,
     list_disk_choices,
 )
-from countersign.features.undo.cli.select.name_facts import NameFacts, list_executed_deletions
+from countersign.features.undo.cli.select.name_facts import (
+    NameFacts,
+    is_updated_after,
+    list_executed_deletions,
+)
 from countersign.features.undo.history.cascades import Cascades
-from countersign.features.undo.history.entry import CREATE, UPDATE, HistoryEntry
+from countersign.features.undo.history.entry import CREATE, HistoryEntry
 from countersign.features.undo.history.kinds import CLAIMS, DATA_HOLDING_KINDS
 
 
@@ -107,16 +111,16 @@ def decide_name(
         if not (is_outdated or _is_covered_by_one_record(facts, deletion)):
             return _require_one_namespace(name, deletion)
     # 3. Retained disks.
-    records = facts.related.get(qualified, ())
+    records = facts.records_by_name.get(qualified, ())
     released = find_released_records(records, qualified)
     if released and all(record.is_discarded for record in released):
         return UnusableName(explain_discarded(qualified))
     disks = facts.disks.get(qualified, ())
-    if choices := list_disk_choices(records, facts.executed, disks, qualified):
+    if choices := list_disk_choices(records, facts.executed_record_names, disks, qualified):
         return _require_own_records(choices)
     # 4. A deletion with a record. The newest comes first.
     named = list_records_named(records, qualified)
-    if executed := [record for record in named if record.name in facts.executed]:
+    if executed := [record for record in named if record.name in facts.executed_record_names]:
         if executed[0].is_discarded:
             return UnusableName(explain_discarded(executed[0].target_description))
         return DeletionWithRecord(executed[0], executed[1:])
@@ -128,8 +132,8 @@ def decide_name(
                 f"or it is restored. {advise_on_namespace(unused.display_name)}"
             )
     # 6. A change request without a record.
-    if name in facts.approved:
-        return LatestChange(facts.approved[name].name)
+    if name in facts.deletions_by_request:
+        return LatestChange(facts.deletions_by_request[name].name)
     # 7. Anything else.
     return LatestChange(name)
 
@@ -162,15 +166,15 @@ def _find_latest_deletion(facts: NameFacts, name: str) -> DeletionInHistory | No
     if _has_several_kinds(causes):
         records = find_approved_deletions(facts.records, causes)
     elif last.place.is_namespace:  # A prune may have deleted its contents first, one by one.
-        roots = _group_roots(facts.cascades).get(last.namespace_uid or last.uid, ())
+        deleted_namespace_uid = last.namespace_uid or last.uid
+        roots = _group_roots_by_namespace_uid(facts.cascades).get(deleted_namespace_uid, ())
         causes = list_deleted_just_before(last, roots)
     is_gone = not isinstance(facts.live[last.place], Present)
     return DeletionInHistory(causes, records, deletions, is_gone=is_gone)
 
 
 @lru_cache(maxsize=1)  # ../listing passes the same cascades for each deleted namespace.
-def _group_roots(cascades: Cascades) -> dict[str, list[HistoryEntry]]:
-    """Returns the roots by the UID of their namespace."""
+def _group_roots_by_namespace_uid(cascades: Cascades) -> dict[str, list[HistoryEntry]]:
     groups: dict[str, list[HistoryEntry]] = {}
     for root in cascades.roots:
         groups.setdefault(root.namespace_uid, []).append(root)
@@ -202,7 +206,8 @@ def _is_covered_by_one_record(facts: NameFacts, deletion: DeletionInHistory) -> 
     for record in facts.records:
         if record.target_uid != last.uid:
             continue
-        if record.includes(last) or (is_only_claims and record.kind is RecordKind.RELEASED):
+        is_only_retained_disk = is_only_claims and record.kind is RecordKind.RELEASED
+        if record.includes(last) or is_only_retained_disk:
             return True
     return False
 
@@ -218,14 +223,10 @@ def _is_outdated(
     last = deletion.causes[0]
     if deletion.is_gone and last.name in facts.undone:
         return True
-    for entry in facts.entries[name]:
-        if entry.undo_run or entry.at <= last.at:
-            continue
-        if entry.operation == UPDATE and entry.place.namespace:
-            return True
-        if created and _is_recreation(facts, entry, deletion):
-            return True
-    return False
+    if is_updated_after(facts, name, last):
+        return True
+    later = [entry for entry in facts.entries[name] if entry.at > last.at and not entry.undo_run]
+    return created and any(_is_recreation(facts, entry, deletion) for entry in later)
 
 
 def _is_recreation(facts: NameFacts, entry: HistoryEntry, deletion: DeletionInHistory) -> bool:
