@@ -1,6 +1,7 @@
 """`kubectl countersign changes`: lists what agents deleted, updated and created.
 
-To say whether each change can be undone, the command plans an undo, but does not apply it.
+To say whether each change can be undone, the command plans an undo, but does not apply it. In
+this file, a *verdict* is the answer as people read it, such as "yes, with --replace".
 """
 
 import shlex
@@ -161,7 +162,7 @@ def show_changes(
     """
     reader = HistoryReader(cluster)
     history = read_history_for_changes(reader, history_filter)
-    # The entries that the filter does not match still show which changes the API server stored.
+    # An entry proves only an attempt. Other entries, matching or not, show whether it succeeded.
     evidence = history.list_entries(history.scope._replace(since=history_filter.since))
     entries = match_entries(reader.store, history, history_filter, evidence)
     if not (history_filter.names or history_filter.namespace):
@@ -180,7 +181,8 @@ def show_changes(
         print_document({"changes": listed_changes, "reach": reach}, output_format)
         return
 
-    # Finding the owners of all PVCs would take hundreds of reads, only to word one column.
+    # Find the steps for which `undo` would ask for consent. With None for the cluster, the owners
+    # of PVCs are not looked up: that would take hundreds of reads, only to word one column.
     steps = add_questions(None, steps, reader.store.exempt_finalizers)
     steps_by_object = {step.place.key: step for step in check_add_ons(cluster, steps)}
     rows = []
@@ -229,7 +231,8 @@ def _describe_possible_undo(step: UndoStep, names: ObjectNames) -> str:
     """Returns the column CAN UNDO for a change that can be undone, perhaps after a question."""
     if step.question:
         return f"with consent: {step.question.summarize(names)}"
-    # `undo` may restore a Secret that went with its owner, and that `changes` does not list.
+    # This plan may lack a password's Secret only because `changes` leaves out what was deleted with
+    # an owner. A real `undo` may restore that Secret, and then have a question to ask.
     lacks_secret = step.warning is not None and step.warning.reason is NoteReason.PASSWORD_LOST
     if step.may_get_question or lacks_secret:
         return "yes, but undo may ask for consent"
@@ -275,7 +278,7 @@ def _print_table(
 
 
 def _warn_of_evictions(terminal: Terminal, reach: JsonObject) -> None:
-    """Prints a warning for each time of eviction in `reach` (`_summarize_history_time_range`)."""
+    """Warns of each agent's evicted entries. `reach` is from `_summarize_history_time_range`."""
     for agent, times in reach.items():
         for pool in (DELETIONS, UPDATES):
             if pool in times:
@@ -308,7 +311,8 @@ def _summarize_history_time_range(
     """Returns, for each agent, how far back the history reaches.
 
     An agent's key "oldest" has the time of its oldest listed change. The keys "deletions" and
-    "updates" have the time of its newest entry that was evicted from that pool of the history.
+    "updates" have the time of its newest entry that was evicted from that *pool*: a part of the
+    history with its own size limit. The built-in controllers, whose name is "", are left out.
     """
     reach: Json = {}
     for change in sorted(changes, key=lambda change: change.entry.at):
@@ -402,7 +406,7 @@ def _build_diff(change: RecordedChange) -> list[str]:
     fields = get_list(change.body, "fields")
     old = build_old_or_new_side_of_diff(fields, "old")
     new = build_old_or_new_side_of_diff(fields, "new")
-    if "object" in change.body:
+    if "object" in change.body:  # The body has a whole copy, as for a deletion.
         old = build_restore_manifest(place, change.body["object"])
     for document, when in ((old, "before"), (new, "after")):
         annotations = document.get("metadata", {}).get("annotations", {})

@@ -39,7 +39,7 @@ def check_undo(objects: ClusterObjects) -> Iterator[Finding]:
     yield from check_terminating_volumes(objects)
     if warning := check_recorded_namespaces_retain_volumes(objects):
         yield warning
-    else:
+    else:  # Both checks advise `retainVolumes: Always`, so one warning is enough.
         yield from recommend_retaining_volumes(objects.environments, objects.service_accounts)
 
 
@@ -102,7 +102,11 @@ def check_recorded_namespaces_retain_volumes(objects: ClusterObjects) -> Finding
 
 
 def check_reach_of_recorded_deletions(objects: ClusterObjects) -> Iterator[Finding]:
-    """Warns if evictions have removed copies of deletions that `keepDeleted` still covers."""
+    """Warns if evictions have removed copies of deletions that `keepDeleted` still covers.
+
+    The history keeps deletions in three *pools*, each with a size limit: SIGNED for approved ones,
+    ALWAYS for those of `recordDeletions: Always`, and DELETIONS for the rest.
+    """
     recording = [
         environment
         for environment in objects.environments
@@ -115,6 +119,7 @@ def check_reach_of_recorded_deletions(objects: ClusterObjects) -> Iterator[Findi
     except KubectlError:
         return
     complete_since: dict[str, datetime] = {}
+    # Newest first, so that each part of the history gets the time of its newest evicted entry.
     for eviction in sorted(evictions, key=lambda eviction: eviction.newest, reverse=True):
         period = periods.get(eviction.pool)
         if period and objects.now - eviction.newest < period:
@@ -143,7 +148,6 @@ def _describe_evicted_part(eviction: Eviction) -> str:
 
 
 def _find_longest_retention(environments: Sequence[JsonObject]) -> timedelta:
-    """The longest `keepDeleted` of the environments."""
     longest = timedelta()
     for environment in environments:
         try:

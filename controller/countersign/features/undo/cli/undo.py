@@ -137,8 +137,9 @@ def undo_command(arguments: Sequence[str]) -> int:
         terminal.show_progress(),
         explain_permission_errors(cluster, command),
     ):
-        # Parse again: only the history shows whether `--except Secret shop/db` gives one name or
-        # two. These names are looked up without the namespace, since `-n` does not apply to them.
+        # The first parse had no cluster to ask. Parse again, because only the history shows whether
+        # `--except Secret shop/db` gives one name or two. `-n` does not apply to the values of
+        # `--except` and `--allow`, so they are looked up without the namespace.
         options = _parse_arguments(parser, arguments, RecordedNames(cluster).are_two_names)
         namespace = options.namespace or ""
         recorded = RecordedNames(cluster, namespace)

@@ -63,7 +63,7 @@ class LiveAccess:
         store = ClusterCache("")
         for plural in ("protectedenvironments", "agentidentities", "namespaces"):
             for document in self.get_objects(plural).values():
-                # Fail here, because the cache's own error gives advice that is for the webhook.
+                # Reject an invalid object first: ClusterCache's error has advice for the webhook.
                 parse_or_raise(plural, document)
                 store.apply_watch_event(plural, "ADDED", document)
         return store.snapshot()
@@ -86,7 +86,7 @@ class LiveAccess:
     ) -> set[NamespacedName]:
         """Returns the ServiceAccounts to which the writes give new rules of a privileged role.
 
-        `after` says which roles are privileged once the writes are made.
+        `after` is the result of `find_privileged_accounts_after(writes)`.
         """
         old_rules = self._collect_privileged_rules({}, after)
         return {
@@ -121,7 +121,7 @@ class LiveAccess:
         cluster_roles = list(documents["clusterroles"].values())
         if any(place.resource == "clusterroles" for place in writes):
             for whole in cluster_roles:
-                for part in list_parts(whole, cluster_roles)[1:]:
+                for part in list_parts(whole, cluster_roles)[1:]:  # The first is `whole` itself.
                     _, rules = objects.parse_role(part)
                     roles[RoleRef("", get_name(whole))] += rules
         bindings = []

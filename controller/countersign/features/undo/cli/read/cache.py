@@ -3,7 +3,7 @@
 An answer may be as old as the command, so never use the cache to write, verify or wait.
 
 A full list of a *large kind* (Secrets, ConfigMaps or CRDs) can take hundreds of MiB. To find many
-such objects, the cache first reads a few small pages of the list, and gives up if it is longer.
+such objects, the cache first tries a *short list*: it reads a few small pages, and then gives up.
 """
 
 import json
@@ -39,7 +39,7 @@ _FIRST_PAGE_SIZE: Final = 20
 _PAGE_BYTES: Final = 500_000
 """A page has about this size, if its objects are like those of the page before."""
 _NAMES_PER_PAGE: Final = 10
-"""A list of a large kind may take one page for this many requested objects. It then gives up."""
+"""A short list reads at most one page for this many requested objects: 3 pages for 30 objects."""
 # A short list is tried only for at least this many requested objects.
 _MIN_NAMES_IN_NAMESPACE: Final = 5
 _MIN_NAMES_IN_CLUSTER: Final = 100
@@ -65,7 +65,7 @@ class CachingClient(LiveObjectCache):
                 answer = self._cluster.send_raw_request(verb, path)
             except KubectlError as error:
                 answer = error.with_traceback(None)
-            is_list = "?" in path
+            is_list = "?" in path  # Only lists have a query, such as `?limit=500`.
             if isinstance(answer, KubectlError) or not is_list:
                 self._answers[path] = answer
         if isinstance(answer, KubectlError):
@@ -75,8 +75,8 @@ class CachingClient(LiveObjectCache):
     def read_objects(self, places: Collection[ObjectLocation]) -> LiveObjects:
         """Returns the live state of each object, from the cache if possible.
 
-        An object that the short lists do not find is read as if there were no cache. So the cache
-        hides nothing from a user who may only get, or only list.
+        An object that the short lists do not find is read as if there were no cache. So a user who
+        may get Secrets but not list them, for example, still gets an answer.
         """
         self._list_large_kinds_in_cluster(places)
         self._list_large_kinds_in_namespaces(places)

@@ -35,7 +35,7 @@ _BUILT_IN_ACCOUNTS: Final = "system:serviceaccount:kube-system:"
 def read_cascades(reader: HistoryReader, history: History, scope: HistoryScope) -> Cascades:
     """Returns the cascades in the scope, except those that `undo` has made or caused.
 
-    It reads the live object of each cause. If that still exists, the deletion was denied.
+    A cause is left out too if its object is still alive, since the request must have been denied.
     """
     cascades = Cascades(history.list_entries(scope))
     definitions = _find_definitions_of_lost_owners(reader, history, cascades)
@@ -50,10 +50,11 @@ def read_cascades(reader: HistoryReader, history: History, scope: HistoryScope) 
 def _find_definitions_of_lost_owners(
     reader: HistoryReader, history: History, cascades: Cascades
 ) -> dict[str, str]:
-    """Maps the UID of each owner that went with its CRD, and has no copy, to that CRD's UID.
+    """Maps the UID of each owner that was deleted with its CRD, and has no entry, to the CRD's UID.
 
-    Without this link, the dependents of such an owner would look like roots. Their bodies are read,
-    because only those name the kind of the owner.
+    For example, deleting a CRD deletes a database, and then the database's PVC. If the database has
+    no entry, the PVC's deletion looks like a root. But the ownerReference in the PVC's copy names
+    the database's kind, which leads to the CRD.
     """
     uncopied = [
         root
@@ -86,7 +87,7 @@ def list_cluster_deletions_near(
 ) -> list[HistoryEntry]:
     """Returns the deletions of cluster-scoped objects near one of the `others`, the oldest first.
 
-    What Kubernetes deleted with one of the `others` counts however late that was.
+    A garbage-collected dependent of one of the `others` counts too, however late it was deleted.
     """
     cascades = Cascades(history.list_entries(build_scope([CLUSTER_SCOPE])))
     times = sorted(other.at for other in others)
@@ -121,11 +122,15 @@ def list_deletions_not_by_undo(cascades: Cascades) -> list[HistoryEntry]:
 def load_cascades(
     reader: HistoryReader, history: History, cascades: Cascades, causes: Sequence[HistoryEntry]
 ) -> list[RecordedChange]:
-    """Loads these deletions and all that they caused, each as it was when its cause began."""
+    """Loads the `causes` and all their effects as selected changes.
+
+    Each copy loses the status conditions set since its earliest cause, since controllers set them
+    in reaction to the deletion.
+    """
     began = {}
     for cause in sorted(causes, key=lambda entry: entry.at, reverse=True):
         for entry in cascades.expand([cause]):
-            began[entry.name] = cause.at
+            began[entry.name] = cause.at  # The earliest cause comes last, and wins.
     entries = cascades.expand(causes)
     scope = build_scope(entry.place.effective_namespace for entry in entries)
     stored = [entry for entry in history.list_entries(scope) if entry.name in began]
@@ -138,7 +143,7 @@ def load_cascades(
 def select_executed_entries(
     cluster: KubectlClient, entries: Sequence[HistoryEntry]
 ) -> list[HistoryEntry]:
-    """Returns the deletions, except the attempts that their objects are known to have survived."""
+    """Returns the deletions, except failed attempts: those whose objects are found alive."""
     live = try_reading_live_objects(cluster, (entry.place for entry in entries)).values()
     alive = {get_uid(state.document) for state in live if is_alive(state)}
     return [entry for entry in entries if entry.uid not in alive]
@@ -147,8 +152,8 @@ def select_executed_entries(
 def list_deleted_just_before(
     last: HistoryEntry, entries: Iterable[HistoryEntry]
 ) -> list[HistoryEntry]:
-    """Returns `last`, and those of the entries that may belong to the same prune."""
-    namespace_uid = last.namespace_uid or last.uid
+    """Returns a Namespace's deletion (`last`), and what its user deleted in it just before."""
+    namespace_uid = last.namespace_uid or last.uid  # Both mean the Namespace. The first may be "".
     earlier = [
         entry
         for entry in entries
@@ -159,11 +164,11 @@ def list_deleted_just_before(
 
 
 def list_namesakes(last: HistoryEntry, named: Iterable[HistoryEntry]) -> list[HistoryEntry]:
-    """Returns `last`, and those of the deletions of its name that went together with it.
+    """Returns `last`, and the deletions of the same name just before it in its namespace.
 
-    These are in the same namespace, and at most `LONGEST_PRUNE` earlier. For another kind, any
-    deleter counts, because an operator names an object's parts after it, and deletes them under a
-    username of its own. For the same kind, the deleter must be the same.
+    `named` has the deletions of that name. For the same kind, the user must be the same. For other
+    kinds any user counts: when a person deletes the database `db`, an operator may delete the
+    Service `db` under its own username.
     """
     earlier = [
         entry
@@ -191,7 +196,7 @@ def is_by_controller(entry: HistoryEntry) -> bool:
 
 
 def is_housekeeping(entry: HistoryEntry) -> bool:
-    """Whether Kubernetes has deleted one of the objects that it replaces under new names."""
+    """Whether Kubernetes deleted an object of a kind that it recreates, such as a ReplicaSet."""
     is_by_system = entry.is_by_kubernetes or entry.username.startswith(_BUILT_IN_ACCOUNTS)
     return is_by_system and entry.place.qualified_resource in RECREATED_BY_CONTROLLERS
 

@@ -39,7 +39,7 @@ def read_coverage(context: Context) -> Coverage:
         return Coverage()
     config_map = get_object_or_empty(context.cluster, f"{store.root}/configmaps/{COVERAGE}")
     coverage = parse_coverage(config_map, context.now)
-    if not store.keeps_coverage:
+    if not store.keeps_coverage:  # An older release is installed, which does not update it.
         coverage.note_rollback()
     return coverage
 
@@ -67,7 +67,7 @@ def describe_gaps(gaps: Iterable[Gap]) -> list[str]:
 def mention_gaps(context: Context, history_filter: HistoryFilter) -> list[str]:
     """Returns warnings about the latest gaps in the filter's namespace and time.
 
-    No exit status depends on these warnings, so it does not wait for newer evidence.
+    The stored coverage may lag behind. That will do, since no exit status depends on a warning.
     """
     if not context.reader.store.namespace:
         return [NO_HISTORY]
@@ -86,6 +86,7 @@ def describe_latest_gaps(
     coverage: Coverage, now: datetime, is_relevant: Callable[[Gap], bool]
 ) -> list[str]:
     """Returns sentences about the last few relevant gaps, with a heading if there are more."""
+    # A webhook pod that is down cannot report a gap, so such gaps are inferred from its silence.
     gaps = [*coverage.gaps, *coverage.infer_gaps(now - LONGEST_SILENCE)]
     sentences = describe_gaps(filter(is_relevant, gaps))
     if len(sentences) > _MAX_MENTIONED:

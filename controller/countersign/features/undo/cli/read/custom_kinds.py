@@ -20,7 +20,7 @@ class CustomKind(NamedTuple):
     is_terminating: bool = True
     """Whether the kind's CRD is being deleted."""
     unreadable: Unreadable | None = None
-    """Set if discovery failed. This then stands for unknown kinds, so both flags stay true."""
+    """Set if discovery failed. The kinds are then unknown, so both flags are assumed true."""
 
 
 def list_custom_kinds(cluster: KubectlClient) -> list[CustomKind]:

@@ -21,7 +21,7 @@ from countersign.kube.document import (
 
 
 class LiveOwnership:
-    """The `Ownership` (plan/losses.py) of a live cluster. Reads each namespace's PVCs only once."""
+    """Binds two functions below to a cluster, for plan/losses.py. Caches the owners of PVCs."""
 
     def __init__(self, cluster: KubectlClient) -> None:
         self.find_owners_of_claims = cache(partial(find_owners_of_claims, cluster))
@@ -63,7 +63,7 @@ def find_owners_of_claims(
         while dependents:
             dependent = dependents.pop()
             for owner in get_list(dependent, "metadata", "ownerReferences"):
-                # The PVC of a pod is an ephemeral volume.
+                # Skip pods: a PVC that a pod owns is an ephemeral volume, meant to go with the pod.
                 if owner["uid"] not in uids and owner["kind"] != "Pod":
                     uids.add(owner["uid"])
                     dependents.append(read_owner(cluster, get_namespace(dependent), owner))

@@ -156,7 +156,8 @@ def build_history(
 def _drop_duplicates(entries: Sequence[HistoryEntry]) -> list[HistoryEntry]:
     """Returns one entry for each change.
 
-    Where people need approval too, both `undo` and the webhook record the writes of `undo`.
+    A deletion may have both an ordinary and an `always` entry, and the ordinary one is kept. Where
+    people need approval too, the webhook also records the writes of `undo`, whose entry is kept.
     """
     by_undo = {_identify_request(entry) for entry in entries if entry.undo_run}
     return [

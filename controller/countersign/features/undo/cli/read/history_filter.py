@@ -61,7 +61,7 @@ class HistoryFilter(NamedTuple):
 
     @property
     def is_for_all_time(self) -> bool:
-        """Whether the filter also selects old accidents, which must not fail today's `undo`."""
+        """Whether neither a name nor `--since` limits the filter, so old accidents match too."""
         return not (self.names or self.since)
 
     def matches_entry(self, entry: HistoryEntry) -> bool:

@@ -4,6 +4,7 @@ The history can hold over a hundred MiB, so a command reads only the namespaces 
 reads again only after it has waited for a deletion (`refresh`), or when it needs more (`widen`).
 
 A *sealed* body is stored in a Secret instead of the entry's ConfigMap, and is read only on demand.
+Beside the entries are *markers*: ConfigMaps in which finished runs of `undo` list what they undid.
 """
 
 import re
@@ -60,7 +61,7 @@ _RUN_NAME: Final = "undo-[0-9a-f]{12}"
 
 
 class _FinishedRun(NamedTuple):
-    """What an earlier run of `undo` has stored in its marker, a ConfigMap in the history."""
+    """The contents of a marker."""
 
     undone: JsonObject
     """Maps the name of each undone entry to its *open* fields, which the run did not revert."""
@@ -87,7 +88,7 @@ class HistoryReader:
             return build_history(scope, (), {}, denial=error)
 
     def widen(self, history: History, scope: HistoryScope) -> History:
-        """Returns a history that also covers the scope. It reads only the missing namespaces."""
+        """Returns a history that also covers the scope, reusing what was read if possible."""
         if history.scope.covers(scope):
             return history
         wider = join_scopes(history.scope, scope)
@@ -164,7 +165,7 @@ class HistoryReader:
         return undone
 
     def list_always_recorded(self) -> list[HistoryEntry]:
-        """Returns the headers of `recordDeletions: Always`, or none if access is forbidden."""
+        """Returns the `always` entries of all namespaces, or none if access is forbidden."""
         if not self.store.namespace:
             return []
         try:
@@ -194,7 +195,8 @@ class HistoryReader:
     ) -> list[RecordedChange]:
         """Loads all changes in `evidence` that concern the objects of `entries`.
 
-        Only `entries` are marked as selected. The others show which of them were really stored.
+        Only `entries` are marked as selected. An entry proves only an attempt, and the object's
+        other changes show whether it succeeded. A CONNECT (`exec`) changes nothing, and is skipped.
         """
         names = {entry.name for entry in entries}
         objects = {entry.place.key for entry in entries if entry.operation != CONNECT}
@@ -240,7 +242,7 @@ class HistoryReader:
                 self._sealed_bodies[get_name(secret)] = get_encoded_body(secret, "data")
 
     def read_eviction_times(self) -> JsonObject:
-        """Returns, for each pool and agent, the time of the newest entry that was evicted."""
+        """Returns the time of the newest evicted entry, by pool (history/eviction.py) and agent."""
         reach = get_object_or_empty(self.cluster, f"{self.store.root}/configmaps/{REACH}")
         try:
             return get_mapping(parse_json(get_string(reach, "data", REACH)))
@@ -252,7 +254,7 @@ class HistoryReader:
 
 
 class TolerantHistoryReader(HistoryReader):
-    """A reader for which a sealed body counts as lost if a server's error hides it.
+    """A reader for which a sealed body counts as lost if reading it fails with a server error.
 
     Only the list that a bare `undo` prints uses it, because that writes nothing.
     """
@@ -264,7 +266,7 @@ class TolerantHistoryReader(HistoryReader):
 
     def _read_sealed_bodies(self, entries: Sequence[HistoryEntry]) -> None:
         try:
-            if not self.unread:  # Otherwise each row would wait for the same failure.
+            if not self.unread:  # Stop after one failure, or each row would wait for it again.
                 super()._read_sealed_bodies(entries)
                 return
         except KubectlError as error:
@@ -279,7 +281,7 @@ def _build_selectors(scope: HistoryScope) -> list[str]:
     """Returns the label selectors that together list the ConfigMaps of the scope."""
     formats = FORMAT if scope.is_ordinary else f"{FORMAT},{ALWAYS}"
     common = f"{LABEL_HISTORY} in ({formats})"
-    if scope.since:
+    if scope.since:  # Label selectors have `>`, but no `>=`.
         second_before = max(int(scope.since.timestamp()) - 1, 0)
         common += f",{LABEL_SECOND}>{second_before}"
     if scope.namespaces is None:

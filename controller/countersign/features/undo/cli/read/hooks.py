@@ -42,6 +42,7 @@ def find_finished_hooks(
     A Secret or a custom resource never counts, since it may hold the only copy of something.
     Raises KubectlError.
     """
+    # Both are `sealed` (stored in a Secret). Of the sealed kinds, only roles and bindings count.
     candidates = [entry for entry in deletions if not entry.sealed or entry.place.group == RBAC]
     finished = set()
     lasting = []
@@ -53,8 +54,8 @@ def find_finished_hooks(
             finished.add(change.entry)
         else:
             lasting.append(change.entry)
-    # These hooks are not deleted on success. One has made room for its next run if its name was
-    # deleted again later, or a newer object has it.
+    # A hook that is kept on success is deleted just before its next run. Such a run took place if
+    # the hook's name was deleted again later, or if a newer object has that name.
     latest = {entry.place: entry for entry in sorted(lasting, key=lambda entry: entry.at)}
     live = select_present(try_reading_live_objects(reader.cluster, latest))
     for entry in lasting:

@@ -67,7 +67,7 @@ class ServedKinds:
         return place
 
     def _find_unserved(self, group: str, kind: str, namespace: str) -> ObjectLocation | None:
-        """Locates a kind without discovery, if it is built in or known to start a backup or job."""
+        """Locates a kind whose guessed plural is a known one: built in, or of a backup or a job."""
         place = ObjectLocation(group, "", guess_resource(kind), namespace, "")
         if (group, place.resource) in BUILT_IN_KINDS or would_creation_start_backup_or_job(place):
             return place
@@ -128,7 +128,7 @@ class ServedKinds:
     def _list_resources(self, group: str, version: str) -> Iterator[_ServedResource]:
         """Yields the group's resources: in `version`, then in all versions, the preferred first."""
         if not re.fullmatch(f"({_NAME})?/({_NAME})?", f"{group}/{version}"):
-            return
+            return  # Invalid names must not become part of a request's path.
         if not group:
             yield from self._list_version(group, "v1")
             return
@@ -146,8 +146,8 @@ class ServedKinds:
     def _read(self, group: str, path: str) -> JsonObject:
         """Returns a discovery document. A failure is remembered too, and raised again."""
         if path not in self._documents:
-            # `undo` may restore a CRD, whose group always has a dot. Other groups stay the same,
-            # so all instances of this class share their documents.
+            # A group with a dot may gain kinds during a run, when `undo` restores a CRD. A group
+            # without one, such as `apps`, cannot have CRDs, and so is cached for the whole process.
             read = _read_document if "." in group else _read_document_once
             try:
                 self._documents[path] = read(self.cluster, path)

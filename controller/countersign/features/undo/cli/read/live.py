@@ -32,8 +32,8 @@ _MAX_NAMED_GETS: Final = 10
 # A list of one of these kinds can take hundreds of MiB, so a few objects are read one by one.
 LARGE_KINDS: Final = ("secrets", "configmaps", DEFINITIONS)
 _MAX_LARGE_GETS: Final = 25
-# The API server's 404 for a path that it does not serve. For a missing object, it names the object.
-# The second text is that of Kubernetes 1.38.
+# The messages of a 404 for a kind or version that is not served (the second in Kubernetes 1.38).
+# If only the object is missing, the message names that object instead.
 _NOT_SERVED: Final = ("the server could not find the requested resource", "404 page not found")
 
 VOLUMES: Final = ObjectLocation("", "v1", "persistentvolumes", "", "")

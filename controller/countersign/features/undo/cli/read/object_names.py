@@ -62,7 +62,10 @@ def is_printed_name_of(name: str, place: ObjectLocation) -> bool:
 
 
 def is_one_name(first: str, second: str) -> bool:
-    """Whether two arguments are spelled like one printed name that was typed without quotes."""
+    """Whether two arguments are spelled like one printed name that was typed without quotes.
+
+    Examples are `Namespace shop`, `secrets shop/db` and `widgets.example.com big`.
+    """
     if second.startswith("-"):
         return False
     if re.fullmatch(_KIND, first):
@@ -75,12 +78,13 @@ def join_printed_names(
 ) -> list[str]:
     """Returns the arguments, with pairs such as `Secret` and `shop/db` joined into one name.
 
-    A plain word in lower case is not taken for a kind, because it may be a namespace.
+    A plain word in lower case is not taken for a kind, because it may be a namespace. A pair also
+    stays apart if `are_two_names`, which looks it up in the history, says so.
     """
     names: list[str] = []
     for word in arguments:
         previous = names[-1] if names else ""
-        is_resource = previous.count(".") > 1 and "/" in word  # A custom group has a dot.
+        is_resource = previous.count(".") > 1 and "/" in word  # As in `dbs.example.com shop/db`
         may_be_kind = previous[:1].isupper() or is_resource
         if may_be_kind and is_one_name(previous, word) and not are_two_names(previous, word):
             names[-1] += f" {word}"

@@ -1,8 +1,8 @@
 """Finds out which ServiceAccounts could be the operator of a terminating custom resource.
 
 A finalizer does not say who runs it, but removing it takes the permission to update its object. So
-RBAC shows whether any pod could finish the deletion of a *held* object (terminating.py), and
-whether restoring a workload, a role or a binding could let a pod do so.
+RBAC shows whether any pod could finish the deletion of a *held* object, which only a finalizer
+keeps (terminating.py), and whether restoring a workload, a role or a binding could let a pod do so.
 """
 
 from collections import defaultdict
@@ -48,8 +48,8 @@ _LONGEST_USUAL_FINALIZER: Final = timedelta(minutes=2)
 class Operators:
     """The permissions to update custom resources that ServiceAccounts have, or would get.
 
-    `planned` has the objects that `undo` would write. Its roles and bindings count besides the live
-    ones, since their writes may fail. `unreadable` is set if some live ones are unknown.
+    `planned` has the objects that `undo` would write. A write may fail, so both the planned and the
+    live version of a role or binding count. `unreadable` is set if listing the live RBAC failed.
     """
 
     def __init__(
@@ -64,7 +64,7 @@ class Operators:
         for role in (*documents["clusterroles"], *documents["roles"]):
             whole = RoleRef(get_namespace(role), get_name(role))
             for part in list_parts(role, documents["clusterroles"]):
-                with suppress(*MALFORMED_DATA_ERRORS):  # The API server rejects such a copy.
+                with suppress(*MALFORMED_DATA_ERRORS):  # A malformed copy cannot be restored.
                     name, rules = objects.parse_role(part)
                     self._rules[whole] += filter(_updates_custom_resources, rules)
                     parts[whole].add(name)
@@ -92,7 +92,7 @@ class Operators:
         try:
             return list(list_all_pages(self._cluster, objects.build_rbac_path(plural)))
         except KubectlError as error:
-            if self.unreadable is None or not error.is_forbidden:
+            if self.unreadable is None or not error.is_forbidden:  # A server error wins over a 403.
                 self.unreadable = Unreadable(error)
             return []
 
@@ -115,8 +115,9 @@ class Operators:
     def may_all_be_finalized(self, held: Sequence[HeldObject], now: datetime) -> bool:
         """Whether each object has a pod that may be its operator. True if that cannot be read.
 
-        Most clusters have some pod whose role has a wildcard for API groups. Such a pod counts only
-        if it is running, and the deletion is recent.
+        A pod whose role names the object's API group counts unless it has ended. `apiGroups: ["*"]`
+        is weak evidence, because most clusters have a pod with such a role. That pod counts only if
+        it is running, and the deletion is recent.
         """
         if self.unreadable:
             return True
@@ -152,12 +153,13 @@ class Operators:
 def may_update(grants: Iterable[Grant], held: HeldObject, *, by_wildcard: bool) -> bool:
     """Whether the grants allow updating the held object.
 
-    Without `by_wildcard`, a rule counts only if it names the object's API group.
+    Without `by_wildcard`, a rule counts only if it names the object's API group. `held` may stand
+    for objects that could not be read: it then lacks a name, and perhaps a namespace or a group.
+    What is unknown matches every grant.
     """
     place = held.place
     counts_all = by_wildcard or place.group == ANY
     counted = [grant for grant in grants if counts_all or place.group in grant.rule.groups]
-    # A place without a name stands for a whole collection that could not be read.
     is_anywhere = not (place.namespace or place.name)
     for verb in _UPDATING_VERBS:
         for scope in find_permission_scopes(counted, verb, place.group, place.resource):

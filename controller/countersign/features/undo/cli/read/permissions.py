@@ -52,7 +52,10 @@ def find_denied(cluster: KubectlClient, needed: Collection[Permission]) -> set[P
 
 
 def _find_denied(cluster: KubectlClient, needed: Collection[Permission]) -> set[Permission]:
-    """Asks in three rounds: about everything, about each kind, and about names that roles list."""
+    """Asks in three rounds: about everything, about each kind, and about single objects.
+
+    If a kind is denied, only the objects that a role lists in `resourceNames` may still be allowed.
+    """
     everything = Permission("*", "*", "*")
     if not needed or not _select_denied(cluster, [everything]):
         return set()

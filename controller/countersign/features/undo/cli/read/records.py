@@ -84,13 +84,13 @@ class FailedRead(NamedTuple):
     """A read without which the state of a record's deletion is unknown."""
 
     subject: str
-    """What could not be read, or "" for the record's target."""
+    """What could not be read, such as "its volumes", or "" for the record's target."""
     error: KubectlError
 
     def check(self, record: DeletionRecord) -> None:
         """Raises the error, unless the target is a custom resource that the user may not read.
 
-        So somebody with the role `countersign-undo` can restore the PVCs of such a target.
+        With this exception, the role `countersign-undo` is enough to restore such a target's PVCs.
         """
         is_custom = not self.subject and is_custom_resource_group(record.target.group)
         if not (is_custom and self.error.is_forbidden):

@@ -3,8 +3,9 @@
 If `undo` restored their operator, it would run that finalizer, which usually deletes the data that
 they stand for. A held object is *behind* a CRD or a namespace whose deletion waits for it.
 
-An object in a terminating namespace is held too, even if it is only *doomed*: not deleted yet.
-Kubernetes deletes the pods first, and may look again only after half of their grace period.
+In a terminating namespace, Kubernetes deletes the pods first, and may wait for half of their grace
+period before it deletes the rest. Meanwhile, a custom resource with a finalizer is *doomed*: it has
+no deletionTimestamp yet, but will get one. It counts as held too.
 """
 
 import re
@@ -52,6 +53,7 @@ class HeldObject(NamedTuple):
     unreadable: Unreadable | None = None
     """Set for a placeholder. A `place` without a name then stands for a whole collection."""
     is_doomed: bool = False
+    """For a placeholder, this means that its namespace does not report such objects (yet)."""
 
     @property
     def display_name(self) -> str:
@@ -67,7 +69,7 @@ class HeldObject(NamedTuple):
 
 
 class HeldObjectReader:
-    """Lists held objects. A failed read raises nothing, and gives an `unreadable` result.
+    """Lists held objects. A failed read raises nothing, and gives a placeholder instead.
 
     It repeats neither discovery nor a list that has failed, since each failure takes many retries.
     """
@@ -82,7 +84,7 @@ class HeldObjectReader:
         return list_custom_kinds(self._cluster)
 
     def list_behind_definitions(self, now: datetime) -> list[HeldObject]:
-        """Returns the held objects of all terminating CRDs, whoever has deleted those.
+        """Returns the held objects of all terminating CRDs in the cluster.
 
         If the user may not list CRDs, discovery shows which are terminating, but not since when.
         """
@@ -97,21 +99,21 @@ class HeldObjectReader:
     def list_behind_namespaces(self, after: datetime, now: datetime) -> list[HeldObject]:
         """Returns the held objects of all terminating namespaces.
 
-        Of a deletion that began earlier than `after`, only the doomed ones count: no operator has
-        yet had the chance to finish them.
+        Objects that were already terminating at the time `after` are left out. The workloads to be
+        restored still ran long after that time, and so would have finalized their own objects.
         """
         try:
             held = self._list_behind(list_all_pages(self._cluster, "/api/v1/namespaces"))
         except KubectlError as error:
             if error.is_forbidden:
-                return []  # `list_behind_deletions` still finds those that the history knows.
+                return []  # `list_behind_deletions` still checks the recorded namespaces.
             return [HeldObject(_ANYTHING, now, unreadable=Unreadable(error))]
         return [item for item in held if item.is_doomed or item.since > after]
 
     def list_behind_deletions(self, deletions: Iterable[HistoryEntry]) -> list[HeldObject]:
         """Returns the held objects for which these recorded deletions still wait.
 
-        It leaves a CRD that RBAC hides to `list_behind_definitions`.
+        A CRD that the user may not read gets no placeholder: `list_behind_definitions` covers it.
         """
         times = {}
         for entry in deletions:
@@ -130,7 +132,8 @@ class HeldObjectReader:
     def _locate_if_it_may_wait(self, place: ObjectLocation) -> ObjectLocation | None:
         """Returns where to read a deleted namespace, CRD or custom resource, and otherwise None.
 
-        It is also None if the kind is gone. Discovery shows that, and the version, to every user.
+        Only these three can wait for a custom resource's finalizer. The result is also None if the
+        custom kind is no longer served. That is checked in discovery, which needs no permissions.
         """
         if place.is_namespace:
             return place
@@ -151,7 +154,7 @@ class HeldObjectReader:
         return [item for item in held if not (item.is_doomed and item.unreadable)]
 
     def _list_behind(self, documents: Iterable[JsonObject]) -> list[HeldObject]:
-        """Returns the held objects among the documents, and behind those CRDs and namespaces."""
+        """Returns the documents that are held, and what is held behind any CRD or namespace."""
         held: list[HeldObject] = []
         for document in filter(is_terminating, documents):
             since = _get_deletion_time(document)
@@ -171,8 +174,8 @@ class HeldObjectReader:
     def _list_in_namespace(self, namespace: JsonObject, since: datetime) -> list[HeldObject]:
         """Returns the held objects in a terminating namespace.
 
-        Its conditions name the remaining kinds, but completely only once Kubernetes has deleted
-        every kind. Until then, all other custom kinds are listed too.
+        The namespace's conditions report the kinds that remain. The report is incomplete while pods
+        remain, or if Kubernetes has failed to delete a kind. All custom kinds are searched then.
         """
         name = get_name(namespace)
         remaining = _list_remaining_kinds(namespace)
@@ -205,7 +208,7 @@ class HeldObjectReader:
         return held
 
     def _list_collection(self, kind: ObjectLocation, since: datetime) -> list[HeldObject]:
-        """Returns the held objects of one kind. If `kind` has no version, discovery supplies it."""
+        """Returns the held objects of a kind whose namespace, or else whose CRD, is terminating."""
         if kind in self._failures:
             return [HeldObject(kind, since, unreadable=self._failures[kind])]
         held = []
