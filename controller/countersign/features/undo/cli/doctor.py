@@ -112,8 +112,8 @@ def check_reach_of_recorded_deletions(objects: ClusterObjects) -> Iterator[Findi
         for environment in objects.environments
         if get_string(environment, "spec", "recordDeletions") == RecordDeletions.ALWAYS.value
     ]
-    periods = dict.fromkeys((SIGNED, DELETIONS), _find_longest_retention(objects.environments))
-    periods[ALWAYS] = _find_longest_retention(recording)
+    longest = _find_longest_retention(objects.environments)
+    retentions = {SIGNED: longest, DELETIONS: longest, ALWAYS: _find_longest_retention(recording)}
     try:
         evictions = parse_evictions(HistoryReader(objects.cluster).read_eviction_times())
     except KubectlError:
@@ -121,8 +121,8 @@ def check_reach_of_recorded_deletions(objects: ClusterObjects) -> Iterator[Findi
     complete_since: dict[str, datetime] = {}
     # Newest first, so that each part of the history gets the time of its newest evicted entry.
     for eviction in sorted(evictions, key=lambda eviction: eviction.newest, reverse=True):
-        period = periods.get(eviction.pool)
-        if period and objects.now - eviction.newest < period:
+        retention = retentions.get(eviction.pool)
+        if retention and objects.now - eviction.newest < retention:
             complete_since.setdefault(_describe_evicted_part(eviction), eviction.newest)
     if not complete_since:
         return

@@ -145,7 +145,7 @@ def undo_command(arguments: Sequence[str]) -> int:
         recorded = RecordedNames(cluster, namespace)
         names = join_printed_names(options.name, recorded.are_two_names)
         history_filter = HistoryFilter(options.by or "", options.since, namespace, names)
-        if not any(history_filter):
+        if not (names or namespace or options.by or options.since):
             print_restorable_deletions(
                 CachingClient(cluster), terminal, now, list_all=options.list_all
             )
@@ -189,8 +189,8 @@ def _parse_arguments(
     words: list[str] = []
     timeout = None
     for word in arguments:
-        follows_name = words[-2:-1] in (["--except"], ["--allow"])
-        may_continue_value = follows_name and is_one_name(words[-1], word)
+        follows_flag_and_value = words[-2:-1] in (["--except"], ["--allow"])
+        may_continue_value = follows_flag_and_value and is_one_name(words[-1], word)
         follows_wait = words[-1:] == ["--wait"]
         if word in ("--dry-run=client", "--dry-run=server"):
             words.append("--dry-run")

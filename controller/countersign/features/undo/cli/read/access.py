@@ -100,11 +100,11 @@ class LiveAccess:
     ) -> defaultdict[tuple[NamespacedName, str], set[PolicyRule]]:
         """Returns the privileged roles' rules, by ServiceAccount and namespace of the binding."""
         roles, bindings = self._parse_rbac_after(writes)
-        counted = {RoleRef(*role) for role in privileged.roles}
-        counted.update(RoleRef("", name) for name in privileged.cluster_wide_roles)
+        privileged_roles = {RoleRef(*role) for role in privileged.roles}
+        privileged_roles.update(RoleRef("", name) for name in privileged.cluster_wide_roles)
         rules = defaultdict[tuple[NamespacedName, str], set[PolicyRule]](set)
         for binding in bindings:
-            if binding.role in counted:
+            if binding.role in privileged_roles:
                 for account in list_bound_service_accounts(binding):
                     rules[account, binding.namespace].update(roles.get(binding.role, ()))
         return rules

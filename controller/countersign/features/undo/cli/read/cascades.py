@@ -38,13 +38,13 @@ def read_cascades(reader: HistoryReader, history: History, scope: HistoryScope) 
     A cause is left out too if its object is still alive, since the request must have been denied.
     """
     cascades = Cascades(history.list_entries(scope))
-    definitions = _find_definitions_of_lost_owners(reader, history, cascades)
-    if definitions:
-        cascades = Cascades(cascades.deletions.values(), definitions)
+    definition_by_owner = _find_definitions_of_lost_owners(reader, history, cascades)
+    if definition_by_owner:
+        cascades = Cascades(cascades.deletions.values(), definition_by_owner)
     causes = [entry for entry in cascades.deletions.values() if cascades.has_effects(entry)]
     denied = set(causes).difference(select_executed_entries(reader.cluster, causes))
-    executed = [entry for entry in list_deletions_not_by_undo(cascades) if entry not in denied]
-    return Cascades(executed, definitions)
+    deletions = [entry for entry in list_deletions_not_by_undo(cascades) if entry not in denied]
+    return Cascades(deletions, definition_by_owner)
 
 
 def _find_definitions_of_lost_owners(
@@ -56,30 +56,32 @@ def _find_definitions_of_lost_owners(
     no entry, the PVC's deletion looks like a root. But the ownerReference in the PVC's copy names
     the database's kind, which leads to the CRD.
     """
-    uncopied = [
-        root
-        for root in cascades.roots
-        if root.place.qualified_resource == DEFINITIONS
-        and (root.object_count is None or root.objects_lost)
-    ]
+    definitions = [root for root in cascades.roots if _is_definition_with_uncopied_objects(root)]
     orphans = [root for root in cascades.roots if root.owners and root.is_by_kubernetes]
-    orphans = _select_near(orphans, uncopied)
+    orphans = _select_near(orphans, definitions)
     if not orphans:
         return {}
-    by_kind: defaultdict[str, list[HistoryEntry]] = defaultdict(list)
-    for change in reader.load_bodies(history, uncopied):
+    definitions_by_kind: defaultdict[str, list[HistoryEntry]] = defaultdict(list)
+    for change in reader.load_bodies(history, definitions):
         spec = get_mapping(change.body, "object", "spec")
         kind = f"{get_string(spec, 'names', 'kind')}.{get_string(spec, 'group')}"
-        by_kind[kind].append(change.entry)
-    definitions = {}
+        definitions_by_kind[kind].append(change.entry)
+    definition_by_owner = {}
     for change in reader.load_bodies(history, orphans):
         for owner in get_list(change.body, "object", "metadata", "ownerReferences"):
             uid = get_string(owner, "uid")
-            nearby = _select_near(by_kind[identify_owner(owner).kind], [change.entry])
+            nearby = _select_near(definitions_by_kind[identify_owner(owner).kind], [change.entry])
             if nearby and uid not in cascades.deletions:
                 nearest = min(nearby, key=lambda entry: abs(entry.at - change.entry.at))
-                definitions[uid] = nearest.uid
-    return definitions
+                definition_by_owner[uid] = nearest.uid
+    return definition_by_owner
+
+
+def _is_definition_with_uncopied_objects(entry: HistoryEntry) -> bool:
+    """Whether the entry deletes a CRD, of whose custom resources some may have no copy."""
+    was_copying_skipped = entry.object_count is None
+    may_lack_copies = was_copying_skipped or bool(entry.objects_lost)
+    return entry.place.qualified_resource == DEFINITIONS and may_lack_copies
 
 
 def list_cluster_deletions_near(
@@ -127,16 +129,16 @@ def load_cascades(
     Each copy loses the status conditions set since its earliest cause, since controllers set them
     in reaction to the deletion.
     """
-    began = {}
+    cause_times = {}
     for cause in sorted(causes, key=lambda entry: entry.at, reverse=True):
         for entry in cascades.expand([cause]):
-            began[entry.name] = cause.at  # The earliest cause comes last, and wins.
+            cause_times[entry.name] = cause.at  # The earliest cause comes last, and wins.
     entries = cascades.expand(causes)
     scope = build_scope(entry.place.effective_namespace for entry in entries)
-    stored = [entry for entry in history.list_entries(scope) if entry.name in began]
+    in_history = [entry for entry in history.list_entries(scope) if entry.name in cause_times]
     return [
-        drop_status_conditions_set_since(change, began[change.entry.name])
-        for change in reader.load_changes(history, entries, stored)
+        drop_status_conditions_set_since(change, cause_times[change.entry.name])
+        for change in reader.load_changes(history, entries, in_history)
     ]
 
 
@@ -145,8 +147,8 @@ def select_executed_entries(
 ) -> list[HistoryEntry]:
     """Returns the deletions, except failed attempts: those whose objects are found alive."""
     live = try_reading_live_objects(cluster, (entry.place for entry in entries)).values()
-    alive = {get_uid(state.document) for state in live if is_alive(state)}
-    return [entry for entry in entries if entry.uid not in alive]
+    alive_uids = {get_uid(state.document) for state in live if is_alive(state)}
+    return [entry for entry in entries if entry.uid not in alive_uids]
 
 
 def list_deleted_just_before(

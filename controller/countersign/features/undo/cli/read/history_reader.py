@@ -93,7 +93,7 @@ class HistoryReader:
             return history
         wider = join_scopes(history.scope, scope)
         covered = history.scope.namespaces
-        has_whole_namespaces = history.scope == HistoryScope(covered)
+        has_whole_namespaces = not (history.scope.since or history.scope.is_ordinary)
         if wider.namespaces is None or covered is None or not has_whole_namespaces:
             return self.read(wider)
         missing = HistoryScope(wider.namespaces - covered)
@@ -123,7 +123,9 @@ class HistoryReader:
         for selector in _build_selectors(scope):
             for document in self._list("configmaps", selector):
                 labels = get_mapping(document, "metadata", "labels")
-                if labels.get(LABEL_FINISHED) or labels.get(LABEL_HISTORY) not in (FORMAT, ALWAYS):
+                is_marker = labels.get(LABEL_FINISHED)
+                is_known_format = labels.get(LABEL_HISTORY) in (FORMAT, ALWAYS)
+                if is_marker or not is_known_format:
                     continue
                 entry = parse_history_entry(document)
                 if not (entry and is_valid_header(entry)):
@@ -160,8 +162,8 @@ class HistoryReader:
         for run in self._finished_runs:
             for name in run.undone:
                 open_fields = list(get_list(run.undone, name))
-                earlier = undone.setdefault(name, open_fields)
-                undone[name] = [field for field in open_fields if field in earlier]
+                open_so_far = undone.setdefault(name, open_fields)
+                undone[name] = [field for field in open_fields if field in open_so_far]
         return undone
 
     def list_always_recorded(self) -> list[HistoryEntry]:
@@ -198,17 +200,17 @@ class HistoryReader:
         Only `entries` are marked as selected. An entry proves only an attempt, and the object's
         other changes show whether it succeeded. A CONNECT (`exec`) changes nothing, and is skipped.
         """
-        names = {entry.name for entry in entries}
+        selected_names = {entry.name for entry in entries}
         objects = {entry.place.key for entry in entries if entry.operation != CONNECT}
-        related = [
+        entries_of_objects = [
             entry for entry in evidence if entry.operation != CONNECT and entry.place.key in objects
         ]
         changes = []
-        for change in self.load_bodies(history, related):
+        for change in self.load_bodies(history, entries_of_objects):
             name = change.entry.name
             changes.append(
                 change._replace(
-                    selected=name in names,
+                    selected=name in selected_names,
                     undone=name in history.undone,
                     open_fields=history.undone.get(name, ()),
                 )

@@ -45,7 +45,7 @@ def find_finished_hooks(
     # Both are `sealed` (stored in a Secret). Of the sealed kinds, only roles and bindings count.
     candidates = [entry for entry in deletions if not entry.sealed or entry.place.group == RBAC]
     finished = set()
-    lasting = []
+    kept_on_success = []
     for change in reader.load_bodies(history, candidates):
         policy = get_hook_deletion_policy(change.body.get("object", {}))
         if policy is None:
@@ -53,12 +53,12 @@ def find_finished_hooks(
         if "succeeded" in policy.lower():
             finished.add(change.entry)
         else:
-            lasting.append(change.entry)
+            kept_on_success.append(change.entry)
     # A hook that is kept on success is deleted just before its next run. Such a run took place if
     # the hook's name was deleted again later, or if a newer object has that name.
-    latest = {entry.place: entry for entry in sorted(lasting, key=lambda entry: entry.at)}
+    latest = {entry.place: entry for entry in sorted(kept_on_success, key=lambda entry: entry.at)}
     live = select_present(try_reading_live_objects(reader.cluster, latest))
-    for entry in lasting:
+    for entry in kept_on_success:
         has_newer_object = get_uid(live.get(entry.place)) not in ("", entry.uid)
         if entry != latest[entry.place] or has_newer_object:
             finished.add(entry)

@@ -145,7 +145,8 @@ def try_reading_collection(
     try:
         documents = read_collection(cluster, collection, places)
     except KubectlError as error:
-        if error.is_forbidden and not collection.namespace and min(places).namespace:
+        spans_namespaces = not collection.namespace and all(place.namespace for place in places)
+        if error.is_forbidden and spans_namespaces:
             return _try_reading_each_namespace(cluster, places)
         return dict.fromkeys(places, Unreadable(error))
     by_name = {(get_namespace(item), get_name(item)): Present(item) for item in documents}
@@ -170,7 +171,8 @@ def read_collection(
     """Returns the requested objects that exist, from one get or one list. Raises KubectlError."""
     try:
         if len(places) == 1:
-            return [cluster.send_raw_request("get", min(places).api_path)]
+            [place] = places
+            return [cluster.send_raw_request("get", place.api_path)]
         names = {place.name for place in places}
         listed = _list_served_kind(cluster, collection.collection_path)
         return [document for document in listed if get_name(document) in names]

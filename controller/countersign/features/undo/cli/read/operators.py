@@ -65,16 +65,16 @@ class Operators:
             whole = RoleRef(get_namespace(role), get_name(role))
             for part in list_parts(role, documents["clusterroles"]):
                 with suppress(*MALFORMED_DATA_ERRORS):  # A malformed copy cannot be restored.
-                    name, rules = objects.parse_role(part)
+                    part_ref, rules = objects.parse_role(part)
                     self._rules[whole] += filter(_updates_custom_resources, rules)
-                    parts[whole].add(name)
-        stored = (*documents["clusterrolebindings"], *documents["rolebindings"])
-        parsed = [objects.parse_binding(document) for document in stored]
+                    parts[whole].add(part_ref)
+        binding_documents = (*documents["clusterrolebindings"], *documents["rolebindings"])
+        parsed = [objects.parse_binding(document) for document in binding_documents]
         bindings = [binding for binding in parsed if _binds_accounts(binding)]
         self._bindings_by_part: defaultdict[RoleRef, list[Binding]] = defaultdict(list)
         for binding in bindings:
-            for name in parts[binding.role]:
-                self._bindings_by_part[name].append(binding)
+            for part_ref in parts[binding.role]:
+                self._bindings_by_part[part_ref].append(binding)
         self._rbac = Rbac(self._rules, bindings)
 
     def _list_rbac(
@@ -102,11 +102,12 @@ class Operators:
 
     def list_grants_through(self, place: ObjectLocation, document: JsonObject) -> Sequence[Grant]:
         """Returns what ServiceAccounts get through this role or binding."""
-        role = RoleRef(place.namespace, place.name)
-        bindings = self._bindings_by_part[role]
         if place.resource in objects.BINDINGS:
             bindings = [objects.parse_binding(document)]
             role = bindings[0].role
+        else:
+            role = RoleRef(place.namespace, place.name)
+            bindings = self._bindings_by_part[role]
         grants = []
         for binding in filter(_binds_accounts, bindings):
             grants += [Grant(binding.namespace, rule, binding) for rule in self._rules[role]]
@@ -121,24 +122,25 @@ class Operators:
         """
         if self.unreadable:
             return True
-        accounts = {}
+        grants_by_account = {}
         for username in self._rbac.bound_usernames:
             namespace = get_service_account_namespace(username)
             name = username.rpartition(":")[2]
             if namespace and (grants := self.list_grants_of_account(namespace, name)):
-                accounts[namespace, name] = grants
+                grants_by_account[namespace, name] = grants
         list_phases = cache(self._list_phases_of_pods)
 
         def may_be_operator(account: tuple[str, str], target: HeldObject) -> bool:
-            if may_update(accounts[account], target, by_wildcard=False):
+            grants = grants_by_account[account]
+            if may_update(grants, target, by_wildcard=False):
                 return bool(list_phases(*account) - {"Succeeded", "Failed"})
-            is_new = now - target.since < _LONGEST_USUAL_FINALIZER
-            may_be_wildcard = is_new and may_update(accounts[account], target, by_wildcard=True)
-            return may_be_wildcard and "Running" in list_phases(*account)
+            is_recent = now - target.since < _LONGEST_USUAL_FINALIZER
+            counts_by_wildcard = is_recent and may_update(grants, target, by_wildcard=True)
+            return counts_by_wildcard and "Running" in list_phases(*account)
 
         with suppress(KubectlError):
             for target in held:
-                if not any(may_be_operator(account, target) for account in accounts):
+                if not any(may_be_operator(account, target) for account in grants_by_account):
                     return False
         return True
 

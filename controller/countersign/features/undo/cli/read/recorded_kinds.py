@@ -32,20 +32,21 @@ class RecordedKinds(ServedKinds):
         """Locates the kind from the recorded deletion of its CRD, or of any of its objects."""
         scope = build_scope([namespace, CLUSTER_SCOPE])
         self._history = self._reader.widen(self._history, scope)
-        samples: dict[str, HistoryEntry] = {}
+        sample_by_resource: dict[str, HistoryEntry] = {}
         definitions = []
         for entry in self._history.list_entries(scope):
             place = entry.place
             if entry.operation != DELETE:
                 continue
             if place.group == group:
-                samples[place.resource] = entry
+                sample_by_resource[place.resource] = entry
             elif place.qualified_resource == DEFINITIONS and place.name.partition(".")[2] == group:
                 definitions.append(entry)
-        for entry in samples.values():  # Try the headers first: not everybody may read the bodies.
+        samples = sample_by_resource.values()
+        for entry in samples:  # Try the headers first: not everybody may read the bodies.
             if may_be_kind_of(kind, entry.place.resource):
                 return entry.place
-        for change in self._reader.load_bodies(self._history, [*definitions, *samples.values()]):
+        for change in self._reader.load_bodies(self._history, [*definitions, *samples]):
             copy = get_mapping(change.body, "object")
             if get_string(copy, "kind") == kind and change.entry.place.group == group:
                 return change.entry.place

@@ -56,6 +56,11 @@ class HeldObject(NamedTuple):
     """For a placeholder, this means that its namespace does not report such objects (yet)."""
 
     @property
+    def is_guess(self) -> bool:
+        """Whether this is a placeholder for a kind that its namespace may not contain at all."""
+        return self.is_doomed and self.unreadable is not None
+
+    @property
     def display_name(self) -> str:
         place = self.place
         if place.name:
@@ -115,18 +120,19 @@ class HeldObjectReader:
 
         A CRD that the user may not read gets no placeholder: `list_behind_definitions` covers it.
         """
-        times = {}
+        deleted_at = {}
         for entry in deletions:
             if place := self._locate_if_it_may_wait(entry.place):
-                times[place] = entry.at
+                deleted_at[place] = entry.at
         held = []
-        for place, live in try_reading_live_objects(self._cluster, times).items():
+        for place, live in try_reading_live_objects(self._cluster, deleted_at).items():
             if isinstance(live, Present):
                 held += self._list_behind([live.document])
             elif isinstance(live, Unreadable):
                 is_hidden_definition = live.is_denied and place.qualified_resource == DEFINITIONS
                 if not is_hidden_definition:
-                    held.append(HeldObject(_locate_contents(place), times[place], unreadable=live))
+                    contents = _locate_contents(place)
+                    held.append(HeldObject(contents, deleted_at[place], unreadable=live))
         return held
 
     def _locate_if_it_may_wait(self, place: ObjectLocation) -> ObjectLocation | None:
@@ -146,12 +152,12 @@ class HeldObjectReader:
             return place
         if served is None:
             return None
-        return place._replace(version=served.version) if place == contents else place
+        is_definition = place.qualified_resource == DEFINITIONS
+        return place if is_definition else place._replace(version=served.version)
 
     def list_awaited(self, documents: Iterable[JsonObject]) -> list[HeldObject]:
         """Returns the held objects for which these terminating objects are known to wait."""
-        held = self._list_behind(documents)
-        return [item for item in held if not (item.is_doomed and item.unreadable)]
+        return [held for held in self._list_behind(documents) if not held.is_guess]
 
     def _list_behind(self, documents: Iterable[JsonObject]) -> list[HeldObject]:
         """Returns the documents that are held, and what is held behind any CRD or namespace."""
@@ -180,18 +186,19 @@ class HeldObjectReader:
         name = get_name(namespace)
         remaining = _list_remaining_kinds(namespace)
         held = []
-        for named in map(_locate_kind, remaining):
-            if named.group not in BUILT_IN_GROUPS:
-                held += self._list_collection(named._replace(namespace=name), since)
+        for collection in map(_locate_kind, remaining):
+            if collection.group not in BUILT_IN_GROUPS:
+                held += self._list_collection(collection._replace(namespace=name), since)
         awaits_pods = "pods." in remaining  # The name of the core group is empty.
-        if remaining and not awaits_pods and not _has_failed(namespace):
+        is_report_complete = remaining and not awaits_pods and not _has_failed(namespace)
+        if is_report_complete:
             return held
-        others = [
+        unreported_kinds = [
             kind._replace(collection=kind.collection._replace(namespace=name))
             for kind in self._custom_kinds
             if kind.is_namespaced and kind.collection.qualified_resource not in remaining
         ]
-        for item in self._list_kinds(others, since):
+        for item in self._list_kinds(unreported_kinds, since):
             held.append(item._replace(is_doomed=True) if item.unreadable else item)
         return held
 
@@ -211,6 +218,7 @@ class HeldObjectReader:
         """Returns the held objects of a kind whose namespace, or else whose CRD, is terminating."""
         if kind in self._failures:
             return [HeldObject(kind, since, unreadable=self._failures[kind])]
+        is_behind_namespace = bool(kind.namespace)
         held = []
         try:
             served: ObjectLocation | None = kind
@@ -221,7 +229,7 @@ class HeldObjectReader:
             listed = list_all_pages(self._cluster, served.collection_path)
             for document in filter(_awaits_operator, listed):
                 place = served._replace(namespace=get_namespace(document), name=get_name(document))
-                is_doomed = bool(kind.namespace) and not is_terminating(document)
+                is_doomed = is_behind_namespace and not is_terminating(document)
                 held.append(HeldObject(place, since, get_uid(document), is_doomed=is_doomed))
         except KubectlError as error:
             self._failures[kind] = Unreadable(error)
