@@ -2,7 +2,8 @@
 
 A *need* is an object that another one depends on (needs.py), such as the Secret that a Deployment
 mounts, or an object that its Helm release lists. A need is *unmet* if that object is neither in the
-cluster nor in the plan. This module only reads.
+cluster nor in the plan. A *revision* is the Secret or ConfigMap in which Helm stores one version of
+a release, with the manifest that lists its objects.
 """
 
 from collections import defaultdict
@@ -38,8 +39,6 @@ from countersign.kube.document import JsonObject, get_name, get_string, is_termi
 
 
 class UnmetNeeds(NamedTuple):
-    """The result of looking for needed objects in the cluster."""
-
     absent: Sequence[Need] = ()
     unreadable: Mapping[Need, Unreadable] = MappingProxyType({})
     unchecked: Sequence[ObjectLocation] = ()
@@ -47,7 +46,6 @@ class UnmetNeeds(NamedTuple):
     unstored: Sequence[str] = ()
     """The releases that restored objects name, and of which no revision was found."""
     present: Sequence[Need] = ()
-    """The needs that the cluster meets."""
 
     @property
     def failed(self) -> list[Need]:
@@ -101,7 +99,10 @@ def find_unmet_needs(kinds: ServedKinds, steps: Sequence[UndoStep], start: int =
 
 
 def _group_members(steps: Sequence[UndoStep], start: int) -> dict[str, list[ObjectLocation]]:
-    """Returns the restored objects of each Helm release of which no revision has a step."""
+    """Returns the restored objects of each Helm release of which no revision has a step.
+
+    A PVC that returns alone, from the copy saved with its disk, does not need its release.
+    """
     members: defaultdict[str, list[ObjectLocation]] = defaultdict(list)
     planned_releases = {step.release for step in steps if step.revision}
     for step in steps[start:]:
@@ -118,7 +119,7 @@ def _get_status(revision: JsonObject) -> str:
 def _is_unchecked(place: ObjectLocation, revision: JsonObject) -> bool:
     """Whether a deployed or uninstalled revision is too large, or cannot be parsed in full.
 
-    An `uninstalling` revision counts too, since helm.py leaves it that status if it is too large.
+    `uninstalling` counts too: helm.py resets this status, but not in a revision that is too large.
     """
     if _get_status(revision) not in ("deployed", "uninstalling", "uninstalled"):
         return False
@@ -133,10 +134,10 @@ def _excuse_dropped_objects(
 ) -> list[Need]:
     """Makes a need optional if the release's latest revision has failed, and does not list it.
 
-    An upgrade that failed late has already deleted what its own manifest no longer lists, although
-    the earlier revision, which lists it, is still `deployed`.
+    For example, the upgrade to revision 2 deletes a ConfigMap that the chart has dropped, and then
+    fails. Revision 1 stays `deployed` and lists the ConfigMap, but its absence is intended.
     """
-    latest: dict[str, _Revision] = {}
+    latest: dict[str, _Revision] = {}  # Higher revisions of a release overwrite lower ones.
     for revision in sorted(revisions, key=lambda revision: parse_revision_name(revision.place)):
         latest[parse_revision_name(revision.place).release] = revision
     still_listed = {}
@@ -159,6 +160,7 @@ def read_latest_revisions(cluster: KubectlClient, release: str) -> list[_Revisio
     """
     namespace, _, name = release.partition("/")
     for resource in ("secrets", "configmaps"):  # Helm's two storage drivers
+        # The release's name comes from an annotation, so check that it gives a valid revision name.
         first = ObjectLocation("", "v1", resource, namespace, f"sh.helm.release.v1.{name}.v1")
         if not (parse_revision_name(first).release and namespace and is_valid_place(first)):
             return []
@@ -208,7 +210,6 @@ def check_needs(
 
 
 def get_sliced_service(endpoint_slice: JsonObject) -> str:
-    """Returns the name of the Service to which the EndpointSlice belongs."""
     return get_string(endpoint_slice, "metadata", "labels", SERVICE_LABEL)
 
 

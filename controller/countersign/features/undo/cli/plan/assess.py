@@ -59,8 +59,9 @@ _STATES: Final = {
 def assess_changes(
     step: UndoStep, changes: Sequence[RecordedChange]
 ) -> list[tuple[RecordedChange, UndoState]]:
-    """Returns the object's selected changes, and whether each can be undone with the later ones.
+    """Returns the object's selected changes, each with its state.
 
+    A state assumes that the object's later selected changes are undone too.
     Changes that the API server is known not to have stored are left out.
     """
     if NoteReason.UNREADABLE in step.note_reasons:
@@ -80,7 +81,7 @@ def _assess(step: UndoStep, change: RecordedChange, rewind: Rewind) -> UndoState
     reverted = rewind.revert(change)
     if change.entry.operation == CREATE:
         return _assess_creation(step, change)
-    if change.entry.lost:
+    if change.entry.lost:  # The entry has no body.
         return UndoState.NOT_RECORDED
     if change.entry.operation == UPDATE:
         step = step._replace(wanted=rewind.earliest.document, obstacles=())
@@ -108,7 +109,7 @@ def _assess_update(step: UndoStep, change: RecordedChange, reverted_fields: int)
         return UndoState.GONE
     if step.action is not UndoAction.NOTHING:
         return UndoState.CHANGED_SINCE
-    if change.proven:
+    if change.proven:  # Later versions of the object show that the update was stored.
         return UndoState.UNDONE
     return UndoState.UNDONE_OR_NEVER_APPLIED
 

@@ -30,7 +30,6 @@ def excuse_autoscaled_replicas(
 
 
 def differs_only_in_replicas(step: UndoStep) -> bool:
-    """Whether `spec.replicas` is all that the step would revert, and it has no obstacles."""
     return step.fields == [_REPLICAS] and not step.obstacles
 
 

@@ -3,14 +3,15 @@
 For example, `helm uninstall` also deletes a chart's ClusterRoles, which should return with it.
 
 A tenant can write anything into their namespace, Helm's manifests included. So an object there
-never pulls in a cluster-scoped one by naming it. Unless Kubernetes has deleted that object with a
-restored owner, it must have been deleted within five minutes of a restored object, and one of
-these must hold:
+never pulls in a cluster-scoped one just by naming it. A cluster-scoped object belongs if Kubernetes
+deleted it with a restored owner. It also belongs if it was deleted within five minutes of a
+restored object, and one of these holds:
 
-- its own Helm annotations name the release;
+- its own Helm annotations name the restored object's release;
 - it calls a restored Service;
-- the same requester deleted both, and it binds a restored ServiceAccount, or is the role, the class
-  or the CRD that the restored object needs, or is a part of a restored aggregated ClusterRole.
+- the same user deleted both, and it binds a restored ServiceAccount;
+- the same user deleted both, and the restored object uses it. An object uses its role, class and
+  CRD. A role uses the ClusterRoles that it aggregates, and the CRDs of API groups it may write to.
 
 Even then it stays deleted if another person has deleted it (`select_deletions_by_others`).
 """
@@ -48,7 +49,7 @@ _CLASS_FIELDS: Final = {
 }
 """The fields of a `spec` that name a class, each with the resource of that class.
 
-needs.py omits these, since an object works without them, or names one that never existed.
+needs.py does not require these classes: an object may work although its class does not exist.
 """
 _READING_VERBS: Final = ("get", "list", "watch")
 _CLUSTER_ROLES: Final = f"clusterroles.{RBAC}"
@@ -90,6 +91,7 @@ def _list_keys(step: UndoStep, kinds: Kinds) -> Iterator[str]:
     document = get_resulting_object(step)
     yield f"uid {step.deletions[-1].entry.uid}"
     yield f"is {step.place.key}"
+    # A tenant could annotate an object with the release of another namespace, which does not count.
     if step.release.startswith(f"{step.place.namespace}/"):
         yield f"release {step.release}"
     for key in _list_needed_keys(step, document, kinds):
@@ -136,7 +138,8 @@ class Application:
 
     def _holds(self, link: Link, deletion: RecordedChange, step: UndoStep) -> bool:
         """Whether a link whose key matches the step also meets this module's other conditions."""
-        # A revision of its release must return too, unless the release has survived and lacks it.
+        # Naming the same release is not enough. Either the step restores a revision (Helm's Secret
+        # for the release), or the restored objects need the deleted object and lack it.
         is_lacking = deletion.entry.place.key in self._absent
         if link.reason is NoteReason.IN_RELEASE and not (step.revision or is_lacking):
             return False
@@ -146,7 +149,7 @@ class Application:
         return self._went_together(deletion.entry, step, link)
 
     def _went_together(self, deletion: HistoryEntry, step: UndoStep, link: Link) -> bool:
-        """Whether both were deleted within minutes, and by one user if the link requires that."""
+        """Whether `deletion` was within five minutes of the step's deletion, or of its root."""
         needs_same_user = link.reason in (NoteReason.BINDS, NoteReason.USED_BY)
         restored = step.deletions[-1].entry
         for entry in (restored, self._roots.get(restored.uid, restored)):
@@ -158,14 +161,15 @@ class Application:
 
 
 def map_deletions_by_people(history: History) -> dict[ObjectLocation, HistoryEntry]:
-    """Finds the cluster-scoped objects that a person deleted last. An agent counts as one here.
+    """Maps each cluster-scoped object to its last deletion, if a person or an agent made it.
 
-    Each object comes with that person's deletion, which may be that of its owner.
+    If a controller deleted the object, the root of its cascade counts instead, such as a person's
+    deletion of its owner. Undone deletions are left out.
     """
     entries = history.list_entries(build_scope([CLUSTER_SCOPE]))
     roots = map_roots(entries)
     deletions = sorted(list_deletions_not_by_undo(Cascades(entries)), key=lambda entry: entry.at)
-    latest = {entry.place: entry for entry in deletions}
+    latest = {entry.place: entry for entry in deletions}  # Later deletions overwrite earlier ones.
     by_people = {}
     for place, entry in latest.items():
         cause = roots.get(entry.uid, entry) if is_by_controller(entry) else entry
@@ -181,7 +185,7 @@ def select_deletions_by_others(
 
     These may have been on purpose, as when a security engineer revokes a binding in an incident.
     """
-    requesters: set[str] = set()
+    requesters: set[str] = set()  # Usernames, and the names of agents (`entry.author`)
     for change in changes:
         if change.selected and not change.entry.is_by_kubernetes:
             requesters.update((change.entry.username, change.entry.author))

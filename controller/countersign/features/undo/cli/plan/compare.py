@@ -36,7 +36,7 @@ def compare_with_recreated(
     """Returns the fields that differ, ignoring restarts and added labels and annotations."""
     expected = _normalize(place, wanted)
     for add_on in find_add_ons(place, wanted):
-        if add_on.tolerated:
+        if add_on.tolerated:  # The path of a field that a recreated object may set differently
             _adopt_value(expected, live, add_on.tolerated)
     fields = diff_fields(expected, _normalize(place, live), omit_new_values=True)
     fields = [field for field in fields if field["path"][-1] != RESTARTED_AT]
@@ -54,11 +54,16 @@ def _adopt_value(expected: Json, live: JsonObject, path: Iterable[str]) -> None:
 
 
 def _normalize(place: ObjectLocation, document: JsonObject) -> Json:
-    """Returns the object without the fields that may differ just because it was recreated."""
+    """Returns the part of the object that is compared.
+
+    For most kinds, this is the manifest that `undo` would create, without what the cluster assigns.
+    """
     if place.qualified_resource == CLAIMS:
+        # A PVC is back if it has its old volume, whatever its other fields say.
         return {"spec": {"volumeName": get_volume_name(document)}}
     manifest = build_restore_manifest(place, document)
     if place.qualified_resource == "jobs.batch":
+        # Only a Job's spec counts. Its manifest is always suspended, so a resumed Job is equal too.
         return strip_metadata_and_status(manifest)
     if place.qualified_resource == "services":
         for part in (manifest.get("spec", {}), *get_list(manifest, "spec", "ports")):
@@ -70,19 +75,19 @@ def _normalize(place: ObjectLocation, document: JsonObject) -> Json:
 
 
 def _drop_injected_fields(manifest: Json) -> None:
-    """Removes what controllers write into cluster-scoped objects as soon as those exist."""
+    """Removes what controllers fill in: a ClusterRole's aggregated rules, and CA bundles."""
     if "aggregationRule" in manifest:
         manifest.pop("rules", None)
     configs = [get_mapping(webhook, "clientConfig") for webhook in get_list(manifest, "webhooks")]
     configs.append(get_mapping(manifest, "spec", "conversion", "webhook", "clientConfig"))
-    configs.append(get_mapping(manifest, "spec"))
+    configs.append(get_mapping(manifest, "spec"))  # An APIService has its `caBundle` here.
     for config in configs:
         if isinstance(config, dict):
             config.pop("caBundle", None)
 
 
 def is_regenerated(place: ObjectLocation, document: JsonObject) -> bool:
-    """Whether a controller owns the object and can recreate it, unlike a password or a volume."""
+    """Whether a controller can recreate the object. It cannot recreate a Secret's or PVC's data."""
     return has_controller(document) and place.qualified_resource not in ("secrets", CLAIMS)
 
 

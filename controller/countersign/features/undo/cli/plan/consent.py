@@ -8,7 +8,7 @@ Each question has its own flag that answers it. In order, the questions are abou
 4. restoring objects into another namespace of the same name (`--into-existing`);
 5. each single object whose step may do harm, such as losing data (`--allow`).
 
-A dry run asks nothing. It declines what the same command with `--yes` would in a script.
+A dry run asks nothing. It accepts question 1, and declines each other one that no flag answers.
 """
 
 from collections import defaultdict
@@ -79,7 +79,7 @@ def _ask_about_object(context: Context, step: UndoStep, name: str, harm: str) ->
         terminal.print_line(f"  {sanitize_line(line)}")
     changes = [change.entry.name for change in step.changes]
     if len(changes) > _MAX_LISTED:
-        changes = [name]
+        changes = [name]  # The printed command names the object instead of each of its changes.
     terminal.print_line(f"  Old values:  {format_command('changes', *changes)}")
     if step.live:
         scope = ["-n", place.namespace] if place.namespace else []
@@ -95,7 +95,10 @@ def _ask_about_object(context: Context, step: UndoStep, name: str, harm: str) ->
 
 
 def _confirm_possible_operators(context: Context, plan: Plan) -> Plan:
-    """Asks about steps that may finish a deletion, if RBAC prevented the check (finalizers.py)."""
+    """Asks about steps that may start an operator, whose pending finalizers would delete data.
+
+    finalizers.py has skipped the clear cases. Its `doubts` are steps that the user may not check.
+    """
     writes = {step.place for step in plan.steps if step.writes}
     doubts = {place: note for place, note in plan.blockers.doubts.items() if place in writes}
     if not doubts:
@@ -164,7 +167,7 @@ def _show_privileged_steps(context: Context, plan: Plan) -> dict[ObjectLocation,
         privileged |= find_privileged_steps(access, writes, plan.records, own_namespaces)
         privileged |= grants.find_bindings_of_removed_agents()
     except CountersignError as error:
-        if not context.options.privileged:  # The plan depends on the answer.
+        if not context.options.privileged:  # Without the flag, `undo` must know what to ask about.
             raise
         warnings.append(f"Warning: undo cannot tell which objects are privileged: {error}")
     if privileged:
@@ -178,7 +181,7 @@ def _show_privileged_steps(context: Context, plan: Plan) -> dict[ObjectLocation,
 
 
 def _skip_if_from_outside(step: UndoStep) -> UndoStep:
-    """Skips a step that joined the plan as a cluster-scoped object, or after one.
+    """Skips a cluster-scoped object that `undo` added to the selection, or what came with it.
 
     Otherwise `undo` would still restore other teams' objects of a CRD that the user has declined.
     """
@@ -188,7 +191,7 @@ def _skip_if_from_outside(step: UndoStep) -> UndoStep:
 
 
 def _confirm_namespaces(context: Context, plan: Plan) -> Plan:
-    """Asks before objects go into a namespace that has the name of theirs, but another UID."""
+    """Asks before objects go into a namespace with their old namespace's name, but another UID."""
     if context.options.into_existing or context.options.replace:
         return plan
     begun = _find_begun_namespaces(context, plan)
@@ -286,6 +289,7 @@ def _ask_about_namespace(
         if not stops:
             return skipped
         why = NoteReason.WITH_NAMESPACE.of(skipped[0].place.namespace)
+        # `skipped` comes last, since `_confirm_namespaces` keeps the last step for each object.
         return [step.skip(why) for step in plan.steps if step.writes] + skipped
     try:
         require_confirmation(context.terminal, question, "--into-existing")
@@ -301,8 +305,8 @@ def _list_steps_from_other_namespaces(
 ) -> list[UndoStep]:
     """Returns the steps whose objects come from another namespace with the name of `namespace`.
 
-    It leaves out those that an earlier run has already accepted for `namespace`. `begun` has the
-    UIDs of the namespaces that `undo` has created, or has restored into.
+    It leaves out the copies from deletion records that an earlier run began to restore there. The
+    entry of such a copy has its record's name.
     """
     uid = get_uid(namespace)
     accepted_records = {record.name for record in context.records if uid in record.restoring_into}
@@ -310,8 +314,9 @@ def _list_steps_from_other_namespaces(
     for step in steps:
         if not _is_from_other_namespace(step, namespace):
             continue
-        # A namespace that `undo` has restored continues its predecessor. But a retained PVC joins
-        # the plan by its name alone, and may be of any earlier one.
+        # A namespace that `undo` has restored has a new UID, but counts as the deleted namespace.
+        # This does not hold for a record's copy (`is_from_operator`): a retained PVC joins the plan
+        # by its name alone, so it may come from any earlier namespace of this name.
         change = step.changes[-1]
         is_continued = uid in begun and not change.is_from_operator
         if not (is_continued or change.entry.name in accepted_records):
@@ -322,8 +327,8 @@ def _list_steps_from_other_namespaces(
 def _identify_restored_namespace(steps: Sequence[UndoStep]) -> JsonObject:
     """Returns the deleted Namespace that one of the steps restores.
 
-    If there is none, it returns the name and the UID of the namespace of their latest change, or an
-    empty object if no change has recorded that UID.
+    If no step restores one, it returns a stub with the name and UID of the namespace in which the
+    steps' latest change was made. It returns {} if no change has recorded a namespace's UID.
     """
     for step in steps:
         if step.deletions and not step.place.namespace:
@@ -343,8 +348,8 @@ def _identify_restored_namespace(steps: Sequence[UndoStep]) -> JsonObject:
 def _is_from_other_namespace(step: UndoStep, namespace: JsonObject) -> bool:
     """Whether the step restores an object from another namespace with the name of `namespace`.
 
-    A PVC counts even if its step does not write, since the operator frees its volume for any PVC
-    with its name.
+    A step also counts if it does not write because a newer object has taken the name. This matters
+    for PVCs: Countersign's operator would free the old volume for the newer PVC of that name.
     """
     is_name_taken = step.action is UndoAction.DIFFERS or NoteReason.CLAIM_TAKEN in step.note_reasons
     may_return = step.writes or is_name_taken

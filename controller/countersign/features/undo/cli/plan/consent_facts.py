@@ -59,11 +59,12 @@ def _name_deleters(
 ) -> str:
     """Names all who have deleted an object of this name since the step's first deletion.
 
-    One of them may have revoked it on purpose. The latest alone would not do, since an agent could
-    create and delete the object once more.
+    One of them may have revoked a permission on purpose. If only the last were named, an agent
+    could hide this by creating and deleting the object again. Each is named once, the latest last.
     """
     selected = [change.entry for change in step.deletions]
     since = min(entry.at for entry in selected)
+    # A deletion of the object that is still live was only an attempt, or has not finished.
     later = [entry for entry in recorded if entry.at > since and entry.uid != get_uid(step.live)]
     latest_first = []
     for entry in sorted([*selected, *later], key=lambda entry: entry.at, reverse=True):

@@ -46,16 +46,17 @@ def add_selected_changes(_: Context, draft: Draft) -> Draft:
 def add_contents_of_records(context: Context, draft: Draft) -> Draft:
     """Adds the deletions of all objects that the selected deletion records cover."""
     selection = draft.selection
-    if selection.kind is SelectionKind.DISKS:
+    if selection.kind is SelectionKind.DISKS:  # The user has asked only for volumes.
         return draft
     changes = list(draft.changes)
     for record in selection.records:
         contents = load_changes_of_record(context.reader, draft.history, record)
-        # Deleting again after an undo counts as intended, unless the user names that deletion.
+        # If a record was undone and its objects are gone again, they count as deleted on purpose.
+        # They return a second time only if the user has named this record.
         if selection.kind is SelectionKind.DELETION or not record.is_undone:
             contents = _reopen_for_released_volumes(context, record, contents)
         changes += _drop_surviving_claims(context, record, contents)
-    # A change that is loaded twice counts once, as selected if either copy is.
+    # A change may be loaded twice. Selected ones sort last, and so overwrite their duplicates.
     changes.sort(key=lambda change: change.selected)
     unique = {(change.entry.name, change.entry.place): change for change in changes}
     changes = list(unique.values())
@@ -69,7 +70,8 @@ def _drop_surviving_claims(
 ) -> list[RecordedChange]:
     """Returns the changes without the record's copies of PVCs that were never deleted.
 
-    The record of a custom resource lists all PVCs that its workloads used.
+    The record of a deleted custom resource lists all PVCs that its workloads used, even those that
+    have survived. `is_from_operator` marks a copy that comes from a record, not from the history.
     """
     if record.target.group in BUILT_IN_GROUPS:
         return list(changes)
@@ -91,8 +93,8 @@ def _reopen_for_released_volumes(
 ) -> list[RecordedChange]:
     """Reopens the changes of PVCs and their workloads, if a record's volume is still released.
 
-    Only this record can bind that volume again. If the whole namespace was deleted again, all
-    changes are reopened.
+    A released volume has no PVC, and only undoing its record can bind it again. If the record is
+    for a namespace, and the namespace is absent, all changes are reopened.
     """
     if not record.has_released_volume(read_volumes_of(context.cluster, [record])):
         return list(changes)
@@ -110,9 +112,10 @@ def _reopen_for_released_volumes(
 def _keep_created_objects(
     changes: Sequence[RecordedChange], records: Sequence[DeletionRecord]
 ) -> list[RecordedChange]:
-    """Deselects all but the deletion of each object that returns although the changes created it.
+    """Lets some objects return that the selected changes both created and deleted.
 
-    Otherwise its creation and its deletion would cancel out (`find_created_objects_to_keep`).
+    Undoing both changes would leave the object absent. But it should return if its deletion was
+    approved, or was not by its creator. So only the deletion of such an object stays selected.
     """
     selected = [change.entry for change in changes if change.selected]
     kept = find_created_objects_to_keep(selected, records)
@@ -124,7 +127,10 @@ def _keep_created_objects(
 
 
 def add_cascades(context: Context, draft: Draft) -> Draft:
-    """Adds the selection's causes and their effects, unless the draft has them already."""
+    """Adds the selection's causes and their effects, unless the draft has selected them already.
+
+    They are reopened if the object that the user has named is absent (`is_gone_again`).
+    """
     selection = draft.selection
     changes = {(change.entry.name, change.entry.place): change for change in draft.changes}
     deletions = load_cascades(context.reader, draft.history, selection.cascades, selection.causes)
@@ -161,14 +167,18 @@ def add_disks_of_namespaces(context: Context, draft: Draft) -> Draft:
 def find_claims_without_entries(
     namespace: HistoryEntry, cascades: Cascades, records: Sequence[DeletionRecord]
 ) -> list[RecordedChange]:
-    """Returns the records' copies of the namespace's PVCs that the history missed or evicted."""
+    """Returns the records' copies of the namespace's PVCs that the history missed or evicted.
+
+    `namespace` is the namespace's deletion. Only `RELEASED` records count. Each has one volume that
+    `retainVolumes: Always` has kept, and its `approved` is the time when the PVC was gone.
+    """
     claims = []
     for record in records:
         if record.kind is not RecordKind.RELEASED or record.is_discarded:
             continue
         has_entry = record.target_uid in cascades.deletions
         if has_entry or record.approved < namespace.at - LONGEST_PRUNE:
-            continue
+            continue  # The history has the PVC, or it was gone before this accident.
         saved = record.unpack_claims()
         claims += [claim for claim in saved if claim.entry.namespace_uid == namespace.uid]
     return claims

@@ -1,8 +1,10 @@
 """Marks the steps whose objects could make a controller recreate or overwrite something.
 
-If an owner returns without one of its *parts*, its controller creates a new, empty part. So
-`mark_parts` tells apply/order.py which objects must return before their owners. `check_add_ons`
-covers single operators: a restored ExternalSecret may overwrite a generated password, for example.
+A *part* is an owned custom resource with a finalizer that is not known to be harmless, such as the
+database of a Crossplane composite. If the owner returned first, its controller would create a new,
+empty part. So `mark_parts` tells apply/order.py which objects must return before their owners.
+
+`check_add_ons` covers particular operators: a restored ExternalSecret may overwrite a password.
 """
 
 from collections.abc import Sequence
@@ -22,9 +24,10 @@ from countersign.kube.document import JsonObject, get_list, get_uid, trace_owner
 
 
 def mark_parts(steps: Sequence[UndoStep]) -> list[UndoStep]:
-    """Sets `part_of` for each owned custom resource whose finalizer is not known to be harmless.
+    """Sets each part's `part_of` to the UIDs of its direct and indirect owners.
 
-    Other owned resources must not return early: Knative rejects them without their owner.
+    An object that would start a backup or another run is no part, since `undo` never restores it.
+    Only parts return early: Knative, for example, rejects its owned objects without their owner.
     """
     copies = {get_uid(step.deleted_copy): step.deleted_copy for step in steps}
 
@@ -42,6 +45,7 @@ def mark_parts(steps: Sequence[UndoStep]) -> list[UndoStep]:
 
 def check_add_ons(cluster: KubectlClient, steps: Sequence[UndoStep]) -> list[UndoStep]:
     """Gives restores and replacements their questions and warnings from add_ons.py."""
+    # An object that its step deletes has an empty `wanted`, and gets None.
     written = {step.place: step.wanted or None for step in steps if step.writes}
 
     def find_object(place: ObjectLocation) -> JsonObject | None:
@@ -54,9 +58,10 @@ def check_add_ons(cluster: KubectlClient, steps: Sequence[UndoStep]) -> list[Und
         return None if is_deleted(live) else get_document(live)
 
     def check(step: UndoStep) -> UndoStep:
-        """Adds the first harm found. A note with a remedy becomes the question, if none is set."""
+        """Adds the first harm that an add-on finds, as the step's question or as its warning."""
         for add_on in find_add_ons(step.place, step.wanted):
             if add_on.check and (note := add_on.check(step, find_object)):
+                # Only a harm with a remedy needs consent, and a step can have only one question.
                 if note.reason.remedy and not step.question:
                     return step._replace(question=note)
                 return step._replace(warning=note)

@@ -4,6 +4,8 @@ If custom resources are deleted after their operator, they stay terminating, bec
 their finalizers. Such objects are *held*. A restored operator would run the finalizers, and delete
 the databases that the objects stand for. So this module reads which objects are held
 (read/terminating.py), and skips the steps that could let a pod update them (read/operators.py).
+A held object is *behind* a deletion that waits for it, such as that of its CRD or namespace.
+A `HeldObject` with `unreadable` set is only a placeholder for objects that may be held.
 
 The user may have selected only a part of the accident. To find all its deletions, this module takes
 those of the plan, and adds what the same users deleted in the same minutes, with its cascades.
@@ -50,7 +52,7 @@ class Blockers(NamedTuple):
     held: Sequence[HeldObject] = ()
     """The terminating objects because of which steps are skipped."""
     doubts: Mapping[ObjectLocation, StepNote] = MappingProxyType({})
-    """The steps that the user lacks the permission to check, each with its obstacle if declined."""
+    """The steps that the user may not check. consent.py asks, and sets the note if they decline."""
 
 
 class CheckedSteps(NamedTuple):
@@ -64,7 +66,7 @@ class _Deletions(NamedTuple):
 
 
 class _Danger(NamedTuple):
-    """The held objects whose operator a step could start. `unreadable` says why that is unsure."""
+    """The held objects whose operator a step could start, and any failed read that leaves doubt."""
 
     held: Sequence[HeldObject]
     unreadable: Unreadable | None = None
@@ -103,7 +105,8 @@ def _find_dangers(
 ) -> dict[ObjectLocation, _Danger]:
     """Returns the danger of each step that could start the operator of a held object.
 
-    RBAC is read first, since that shows most plans to be harmless, and CRDs are large.
+    RBAC is read first. Most plans let no pod update custom resources, and then the CRDs, which are
+    large, need not be read.
     """
     starters = [step for step in steps if _may_start_operator(step)]
     if context.options.finish_deletions or not starters:
@@ -141,12 +144,13 @@ def _judge_step(
     """Returns the first of these dangers that the step has, or None:
 
     1. The step's `grants` allow updating a held object. A custom resource may deploy any operator,
-       so it also endangers the accident's held objects without any grant.
+       so it also endangers the accident's held objects without any grant. This excludes the
+       placeholders for aggregated APIs, and for objects that the user may not read.
     2. Some roles or bindings are unknown. After a server's error, every held object is in danger.
-       If the user only may not read them, a workload counts as having a wildcard rule.
+       If the user is forbidden to read them, a workload counts as having a rule for all API groups.
     """
     all_held = (*in_accident, *others)
-    # 1.
+    # 1. Known permissions
     reached = []
     if grants:
         reached = [held for held in all_held if _may_finalize(step, grants, held)]
@@ -159,7 +163,7 @@ def _judge_step(
     if reached:
         server_errors_first = sorted(reached, key=_is_denied)
         return _Danger(reached, server_errors_first[0].unreadable)
-    # 2.
+    # 2. Unknown permissions
     if unknown_rbac is None:
         return None
     if not unknown_rbac.is_denied:
@@ -176,8 +180,8 @@ def _may_finalize(step: UndoStep, grants: Sequence[Grant], held: HeldObject) -> 
 def _has_outlasted(step: UndoStep, held: HeldObject) -> bool:
     """Whether the step's object kept running for long after the held object's deletion began.
 
-    A wildcard rule then does not count. For example, Argo CD may update everything, but if it were
-    the operator, it would have run the finalizer in that time.
+    If so, its RBAC rules for all API groups (`*`) do not make it a suspect. For example, Argo CD
+    may update everything, but if it were the operator, it would have run the finalizer by then.
     """
     was_running = get_mapping(step.wanted, "spec").get("replicas") != 0
     return was_running and _get_stop_time(step, held.since) - held.since > _LONG_AFTER
@@ -191,7 +195,7 @@ def _get_stop_time(step: UndoStep, default: datetime) -> datetime:
 def _is_aggregated_api(held: HeldObject) -> bool:
     """Whether `held` stands for a whole API group whose kinds could not be discovered.
 
-    That is an aggregated API, such as that of metrics: a CRD's group needs no pod to answer.
+    Such a group is an aggregated API, like metrics.k8s.io: the API server itself answers for CRDs.
     """
     return held.place.resource == ANY and held.place.group != ANY
 
@@ -224,8 +228,8 @@ def _list_deletions(context: Context, draft: Draft) -> _Deletions:
 def _may_start_operator(step: UndoStep) -> bool:
     """Whether the step writes a workload, a custom resource, a ServiceAccount or RBAC.
 
-    The last two may be all that a surviving operator lacks. Deleting an object starts nothing, and
-    nor does finishing the restore of one that exists.
+    An operator that still runs may lack only its ServiceAccount or its permissions. A `DELETE` step
+    starts nothing. Nor does a `FINISH` step, whose object an earlier run has already written.
     """
     if not step.writes or step.action in (UndoAction.DELETE, UndoAction.FINISH):
         return False
@@ -246,7 +250,8 @@ def _gives_access(step: UndoStep) -> bool:
 def _find_failed_source_of_grants(steps: Sequence[UndoStep]) -> Unreadable | None:
     """Returns the server's error for an unread role, binding, ServiceAccount or Helm revision.
 
-    Roles and bindings join a plan through these objects (belonging.py), so some may be missing.
+    These objects bring further roles and bindings into a plan (belonging.py). So after such an
+    error, the plan may not show all permissions.
     """
     for step in steps:
         if step.has_read_failed and (_gives_access(step) or step.revision):

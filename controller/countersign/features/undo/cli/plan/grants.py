@@ -115,6 +115,7 @@ class GrantChecker:
             for group in set(binding.groups).difference(live.groups):
                 if not self._is_registered(_build_member(group)):
                     yield f"the group {group}"
+        # Whatever the role is, look for users whom the history shows as agents.
         entries = self._list_entries_by_agents(step.place.namespace)
         authors = {(entry.username, entry.agents) for entry in entries}
         for username, agents in authors:
@@ -154,7 +155,7 @@ class GrantChecker:
             yield f"{_CANNOT_TELL}: a role or binding is malformed."
             return
         accounts |= after.accounts - self._access.privileged_accounts.accounts
-        # A binding outlasts its ServiceAccount, and applies to pods again once that is back.
+        # A restored ServiceAccount regains the permissions of the bindings that have survived it.
         accounts |= {
             account for account in self._restored_accounts if after.is_privileged(*account)
         }
@@ -167,7 +168,7 @@ class GrantChecker:
         gaining = PrivilegedAccounts(accounts=frozenset(accounts))
         namespaces = {namespace for namespace, _ in accounts}
         if ANY in namespaces:
-            namespaces = {""}
+            namespaces = {""}  # One list covers all namespaces.
         lines = []
         warnings = []
         for namespace in sorted(namespaces):
@@ -226,7 +227,10 @@ def _list_workloads(context: Context, namespace: str) -> _Workloads:
 
 
 def _get_account(workload: JsonObject) -> NamespacedName | None:
-    """Returns the workload's ServiceAccount, or None if decoding may have lost that field."""
+    """Returns the workload's ServiceAccount, or None if it is unknown.
+
+    An *altered* object has lost fields when it was decoded, as when it was nested too deeply.
+    """
     name = get_string(get_pod_spec(workload), "serviceAccountName")
     if get_alteration(workload) and not name:
         return None
@@ -234,7 +238,6 @@ def _get_account(workload: JsonObject) -> NamespacedName | None:
 
 
 def build_user(username: str) -> UserInfo:
-    """Returns the user with this name, and with a ServiceAccount's groups if it is one."""
     if namespace := get_service_account_namespace(username):
         return UserInfo(username, groups=build_service_account_groups(namespace))
     return UserInfo(username)
@@ -253,7 +256,10 @@ def _applies_to(binding: Binding, user: UserInfo) -> bool:
 
 
 def _matches_by_claims(access: LiveAccess, agents: Sequence[str]) -> bool:
-    """Whether one of the agents is registered by groups or `extra`, which entries do not store."""
+    """Whether one of the agents is registered by a user's groups or `extra` fields.
+
+    Entries store neither, so `_is_registered` cannot recognise such an agent from an entry.
+    """
     if not access.is_readable:
         return False
     subjects: list[Subject] = []

@@ -164,13 +164,11 @@ def _find_end_of_upgrade(
     """Returns when the upgrade ended that began with this `creation` of a revision.
 
     Helm creates the revision with a pending status, and updates it before each hook, so not every
-    update is the end. The end is the first of these that the history has:
+    update is the end. The end is the first of these that the history has, or else None:
 
     1. the update that changed the pending status;
     2. the revision's last update whose contents are lost, since that may have changed the status;
     3. the moment before the release's next revision was created.
-
-    Returns None if the history has none of them.
     """
     release = parse_revision_name(creation.place).release
     updates: list[datetime] = []
@@ -183,7 +181,7 @@ def _find_end_of_upgrade(
         if entry.operation == UPDATE and entry.uid == creation.uid:
             if any(map(_leaves_pending, get_list(change.body, "fields"))):
                 return entry.at
-            if entry.lost:  # Any of the updates whose contents are unknown may be the last.
+            if entry.lost:
                 updates.append(entry.at)
     return max(updates, default=None)
 
@@ -204,7 +202,10 @@ def select_new_revisions(steps: Iterable[UndoStep]) -> list[UndoStep]:
 
 
 def select_reverted_upgrades(steps: Iterable[UndoStep]) -> list[UndoStep]:
-    """Returns the steps that delete a revision, or would if they could read the PVCs."""
+    """Returns the steps that delete a revision.
+
+    A step also counts if it was skipped because its revision may own PVCs, which cannot be read.
+    """
     return [
         step
         for step in steps
@@ -229,16 +230,14 @@ def adjust_steps_for_release(
     4. None of their revisions exists now. The steps stay as they are.
     5. Otherwise the upgrade is reverted as a whole, which deletes what it added.
 
-    If no other run of `undo` could revert the upgrade, the user is told to ask the release's owner,
-    that is, the person or team that deploys it, to deploy the right version.
-
-    `live_revisions` are the objects with the labels of its revisions.
+    If a malformed or later revision blocks an upgrade's revert, running `undo` again cannot help.
+    So the user is told to ask the team that owns the release to deploy the right version.
     """
     created = [step for step in select_new_revisions(steps) if step.release == release]
     first = min(step.revision for step in created)
     name = release.partition("/")[2]
     ask_owner = NoteReason.LEFT_TO_OWNER.of(str(first))
-    # 1.
+    # 1. Unreadable or malformed revisions
     if isinstance(live_revisions, Unreadable):
         why = NoteReason.RELEASE_UNREADABLE.of(live_revisions.error)
         if live_revisions.is_denied:
@@ -246,16 +245,16 @@ def adjust_steps_for_release(
         return list(steps) if first == 1 else _skip_release(steps, release, why)
     if first > 1 and any(NoteReason.MALFORMED in step.note_reasons for step in created):
         return _skip_release(steps, release, NoteReason.RELEASE_MALFORMED.of(name), ask_owner)
-    # 2.
+    # 2. A later revision
     if _has_later_revision(created, live_revisions):
         why = NoteReason.LATER_REVISION.of(name)
         if first == 1:
             return _skip_writes_to_releases(steps, {release}, why)
         return _skip_release(steps, release, why, ask_owner)
-    # 3. and 4.
+    # 3. and 4. An installation, or no revision left to delete
     if first == 1 or not any(step.live for step in created):
         return list(steps)
-    # 5.
+    # 5. Revert the upgrade
     return [_plan_deletion_if_new(step) if step.release == release else step for step in steps]
 
 
@@ -279,10 +278,9 @@ def _plan_deletion_if_new(step: UndoStep) -> UndoStep:
     A new object stays if it may hold data. It also stays if somebody else has changed it since,
     unless it is a revision.
 
-    With `--created`, objects.py has put an obstacle on each new object that it leaves in place,
-    which would make `undo` exit with 1. That obstacle is cleared in two cases. An object that
-    may hold data, such as a PVC, is meant to outlast the revert, so it gets only a note.
-    And an object that is deleted here is no longer left in place.
+    With `--created`, a new object that stays has an obstacle (objects.py), which makes `undo` fail.
+    The obstacle is cleared if the object is deleted after all, or if it is `NEW_WITH_DATA`: a PVC,
+    for example, is meant to outlast the revert.
     """
     if step.wanted or not step.live or step.action is not UndoAction.STAYS:
         return step

@@ -1,6 +1,6 @@
 """Reads the Secret or ConfigMap in which Helm stores one revision of a release.
 
-Whoever may write Secrets in the release's namespace can write it. So `undo` takes only names from
+Whoever may write Secrets in the release's namespace can forge it. So `undo` takes only names from
 its manifest, and never an object's contents. A Secret of 80 KiB can inflate to gigabytes of
 objects, so every stage of reading it has a limit.
 """
@@ -123,7 +123,7 @@ def _inflate(compressed: bytes) -> JsonObject:
     """Decompresses and parses a release. Returns {} if corrupt. Raises ReleaseTooLargeError."""
     try:
         text = zlib.decompressobj(16 + zlib.MAX_WBITS).decompress(compressed, _MAX_BYTES + 1)
-        # Each value but the first follows one of these characters.
+        # Estimate before parsing: each JSON value but the first follows one of these characters.
         values = text.count(b",") + text.count(b"[") + text.count(b"{")
         if len(text) > _MAX_BYTES or values > _MAX_VALUES:
             raise ReleaseTooLargeError
@@ -143,7 +143,7 @@ def parse_manifest(manifest: str) -> list[Reference]:
             items += get_list(document, "items")
         for item in items:
             namespace = get_string(item, "metadata", "namespace")
-            if namespace in _NULLS:
+            if namespace in _NULLS:  # `_load_document` returns YAML's null as text.
                 namespace = ""
             api_version = get_string(item, "apiVersion")
             kind = get_string(item, "kind")
@@ -172,7 +172,7 @@ def _load_documents(manifest: str) -> list[object]:
 
 
 def _load_document(text: str, values: Iterator[int]) -> list[object]:
-    """Parses YAML, with every scalar as a string. `values` counts those of the whole manifest.
+    """Parses YAML, with every scalar as a string. `values` is the whole manifest's counter.
 
     PyYAML's loaders would not do: they reject documents that Helm accepts, such as one that defines
     an anchor twice, and deep nesting crashes the fast ones.

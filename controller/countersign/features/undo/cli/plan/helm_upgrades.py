@@ -57,8 +57,8 @@ def _merge_steps(
 ) -> list[UndoStep]:
     """Returns `steps`, with the newly planned steps for the objects of the upgraded releases.
 
-    A release counts only if its new revision is genuine (helm.py). An object that cannot be read
-    may belong to such a release, so its new step is taken too.
+    A Secret that only has the name of a revision gets no `step.revision` (helm.py), so its release
+    does not count. An object whose read has failed may be in any release, so its new step is taken.
     """
     revisions = {upgrade.creation.place for upgrade in upgrades}
     releases = {step.release for step in replanned if step.revision and step.place in revisions}

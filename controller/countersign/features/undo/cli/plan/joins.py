@@ -27,7 +27,10 @@ class _Timing(Enum):
     ONCE = auto()
     """The join adds steps, and runs once."""
     REPEATED = auto()
-    """The join repeats until `add_needed_copies` has checked all steps. Keep such rows together."""
+    """The join adds steps, whose objects may need further objects.
+
+    Adjacent rows with this timing repeat as a group, until the needs of all steps are checked.
+    """
 
 
 class _Join(NamedTuple):
@@ -73,8 +76,11 @@ def join_objects(
 
 
 def _set_join_reasons(draft: Draft, reasons: dict[str, JoinReason]) -> Draft:
-    # `reasons` is in the order of joining. So these joined before the first cluster-scoped object
-    # of the application did (`UndoStep.is_from_outside`).
+    """Sets each step's `reason` and `is_from_outside`. `reasons` is in the order of joining.
+
+    The first cluster-scoped object of the application is *from outside*, and so is all that joined
+    after it, except a disk's namespace. consent.py skips these together if the user declines.
+    """
     inside = set(takewhile(lambda name: reasons[name] is not JoinReason.IN_APPLICATION, reasons))
     steps = []
     for step in draft.steps:
