@@ -86,14 +86,15 @@ def find_unmet_needs(kinds: ServedKinds, steps: Sequence[UndoStep], start: int =
             continue
         if not latest:
             unstored.append(release)
-        for place, revision in latest[:1]:
-            with suppress(ReleaseTooLargeError):
-                needs += list_needs_of_members(members, place, revision, kinds)
+            continue
+        current = latest[0]
+        with suppress(ReleaseTooLargeError):  # It is reported as `unchecked` below.
+            needs += list_needs_of_members(members, current.place, current.document, kinds)
         revisions += latest
     unmet = check_needs(cluster, _excuse_dropped_objects(needs, revisions, kinds), steps)
     return unmet._replace(
         unreadable={**unmet.unreadable, **unreadable},
-        unchecked=sorted({place for place, stored in revisions if _is_unchecked(place, stored)}),
+        unchecked=sorted({revision.place for revision in revisions if _is_unchecked(*revision)}),
         unstored=unstored,
     )
 
@@ -107,7 +108,8 @@ def _group_members(steps: Sequence[UndoStep], start: int) -> dict[str, list[Obje
     planned_releases = {step.release for step in steps if step.revision}
     for step in steps[start:]:
         is_member = step.release and step.release not in planned_releases
-        if is_member and step.deletions and get_resulting_object(step) and not is_disk_alone(step):
+        is_restored_member = is_member and step.deletions and get_resulting_object(step)
+        if is_restored_member and not is_disk_alone(step):
             members[step.release].append(step.place)
     return members
 

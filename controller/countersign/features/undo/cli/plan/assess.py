@@ -69,8 +69,9 @@ def assess_changes(
     if step.note_reasons.isdisjoint({NoteReason.MALFORMED, NoteReason.READ_FAILED}):
         with suppress(*MALFORMED_DATA_ERRORS):
             rewind = Rewind(step.live)
-            stored = reversed(select_changes_persisted_by_api_server(changes, step.live))
-            return [(change, _assess(step, change, rewind)) for change in stored if change.selected]
+            stored_changes = select_changes_persisted_by_api_server(changes, step.live)
+            latest_first = [change for change in reversed(stored_changes) if change.selected]
+            return [(change, _assess(step, change, rewind)) for change in latest_first]
     return [(change, UndoState.UNKNOWN) for change in changes if change.selected]
 
 
@@ -78,14 +79,14 @@ def _assess(step: UndoStep, change: RecordedChange, rewind: Rewind) -> UndoState
     """Returns the state of one change, and moves `rewind` back to before that change."""
     if change.is_fully_undone:
         return UndoState.UNDONE
-    reverted = rewind.revert(change)
+    reverted_fields = rewind.revert(change)
     if change.entry.operation == CREATE:
         return _assess_creation(step, change)
     if change.entry.lost:  # The entry has no body.
         return UndoState.NOT_RECORDED
     if change.entry.operation == UPDATE:
         step = step._replace(wanted=rewind.earliest.document, obstacles=())
-        return _assess_update(step, change, reverted)
+        return _assess_update(step, change, reverted_fields)
     step = plan_recreation(step, rewind)
     if step.action is UndoAction.NOTHING:
         return UndoState.UNDONE
@@ -95,7 +96,8 @@ def _assess(step: UndoStep, change: RecordedChange, rewind: Rewind) -> UndoState
 def _assess_creation(step: UndoStep, change: RecordedChange) -> UndoState:
     if change.entry.uid != get_uid(step.live):
         return UndoState.GONE
-    if stands_for_data(step.place, {}, ()) or NoteReason.NEW_WITH_DATA in step.note_reasons:
+    is_data_kind = stands_for_data(step.place, {}, ())
+    if is_data_kind or NoteReason.NEW_WITH_DATA in step.note_reasons:
         return UndoState.MAY_HOLD_DATA
     return UndoState.NEEDS_CREATED
 

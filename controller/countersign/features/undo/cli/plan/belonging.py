@@ -81,7 +81,8 @@ def list_links(deletion: RecordedChange) -> Iterator[Link]:
         yield Link(NoteReason.BINDS, f"is {account}")
     yield Link(NoteReason.USED_BY, f"needs {place.key}")
     if place.qualified_resource == DEFINITIONS:
-        yield Link(NoteReason.USED_BY, f"operates {place.name.partition('.')[2]}")
+        _, _, api_group = place.name.partition(".")
+        yield Link(NoteReason.USED_BY, f"operates {api_group}")
     elif place.qualified_resource == _CLUSTER_ROLES:
         yield Link(NoteReason.USED_BY, _AGGREGATES)
 

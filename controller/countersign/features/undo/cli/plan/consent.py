@@ -103,13 +103,13 @@ def _confirm_possible_operators(context: Context, plan: Plan) -> Plan:
     doubts = {place: note for place, note in plan.blockers.doubts.items() if place in writes}
     if not doubts:
         return plan
-    declined = plan._replace(steps=skip_with_whole_upgrades(plan.steps, doubts))
+    plan_if_declined = plan._replace(steps=skip_with_whole_upgrades(plan.steps, doubts))
     if context.options.dry_run:
-        return declined
-    deleted: set[str] = set()  # An obstacle's first detail names the objects that may be waiting.
+        return plan_if_declined
+    held_names: set[str] = set()
     for obstacle in doubts.values():
-        deleted.update(obstacle.details[0])
-    objects = format_truncated_list(sorted(deleted), _MAX_LISTED)
+        held_names.update(obstacle.details[0])  # The objects that may be waiting for finalizers
+    objects = format_truncated_list(sorted(held_names), _MAX_LISTED)
     names = format_truncated_list(sorted(map(plan.names.describe, doubts)), _MAX_LISTED)
     warning = (
         f"A deletion may be waiting for the finalizers of {objects}, "
@@ -120,7 +120,7 @@ def _confirm_possible_operators(context: Context, plan: Plan) -> Plan:
     try:
         require_confirmation(context.terminal, "Start them anyway?", "--finish-deletions")
     except CountersignError:
-        return declined
+        return plan_if_declined
     return plan
 
 
@@ -194,30 +194,30 @@ def _confirm_namespaces(context: Context, plan: Plan) -> Plan:
     """Asks before objects go into a namespace with their old namespace's name, but another UID."""
     if context.options.into_existing or context.options.replace:
         return plan
-    begun = _find_begun_namespaces(context, plan)
+    restored_uids = _find_restored_namespaces(context, plan)
     by_namespace: defaultdict[str, list[UndoStep]] = defaultdict(list)
     for step in plan.steps:
         by_namespace[step.place.effective_namespace].append(step)
     declined: dict[ObjectLocation, UndoStep] = {}
     for place, live in read_live_objects(context.cluster, plan.namespaces).items():
         steps = by_namespace[place.name]
-        if isinstance(live, Present) and get_uid(live.document) not in begun:
+        if isinstance(live, Present) and get_uid(live.document) not in restored_uids:
             skipped = _confirm_recreated_namespace(context, plan, steps, live.document)
         else:
-            skipped = _confirm_mixed_namespaces(context, plan, steps, begun)
+            skipped = _confirm_mixed_namespaces(context, plan, steps, restored_uids)
         declined |= {step.place: step for step in skipped}
     return plan._replace(steps=[declined.get(step.place, step) for step in plan.steps])
 
 
-def _find_begun_namespaces(context: Context, plan: Plan) -> set[str]:
+def _find_restored_namespaces(context: Context, plan: Plan) -> set[str]:
     """Returns the UIDs of the namespaces that an earlier run has created, or has restored into."""
-    begun: set[str] = set()
+    uids: set[str] = set()
     for record in context.records:
-        begun.update(record.restoring_into)
+        uids.update(record.restoring_into)
     for entry in plan.history.list_entries(build_scope(place.name for place in plan.namespaces)):
         if entry.operation == CREATE and entry.undo_run:
-            begun.add(entry.uid)
-    return begun
+            uids.add(entry.uid)
+    return uids
 
 
 def _confirm_recreated_namespace(
@@ -245,7 +245,7 @@ def _confirm_recreated_namespace(
 
 
 def _confirm_mixed_namespaces(
-    context: Context, plan: Plan, steps: Sequence[UndoStep], begun: set[str]
+    context: Context, plan: Plan, steps: Sequence[UndoStep], restored_uids: set[str]
 ) -> list[UndoStep]:
     """Asks before objects from several namespaces that had the same name go into one.
 
@@ -256,7 +256,7 @@ def _confirm_mixed_namespaces(
     namespace = _identify_restored_namespace(steps)
     if not get_uid(namespace):
         return []
-    others = _list_steps_from_other_namespaces(context, steps, namespace, begun)
+    others = _list_steps_from_other_namespaces(context, steps, namespace, restored_uids)
     if not others:
         return []
     names = format_truncated_list([plan.names.describe(step.place) for step in others], _MAX_LISTED)
@@ -301,7 +301,7 @@ def _ask_about_namespace(
 
 
 def _list_steps_from_other_namespaces(
-    context: Context, steps: Sequence[UndoStep], namespace: JsonObject, begun: set[str]
+    context: Context, steps: Sequence[UndoStep], namespace: JsonObject, restored_uids: set[str]
 ) -> list[UndoStep]:
     """Returns the steps whose objects come from another namespace with the name of `namespace`.
 
@@ -318,8 +318,8 @@ def _list_steps_from_other_namespaces(
         # This does not hold for a record's copy (`is_from_operator`): a retained PVC joins the plan
         # by its name alone, so it may come from any earlier namespace of this name.
         change = step.changes[-1]
-        is_continued = uid in begun and not change.is_from_operator
-        if not (is_continued or change.entry.name in accepted_records):
+        counts_as_same = uid in restored_uids and not change.is_from_operator
+        if not (counts_as_same or change.entry.name in accepted_records):
             others.append(step)
     return others
 
@@ -331,7 +331,8 @@ def _identify_restored_namespace(steps: Sequence[UndoStep]) -> JsonObject:
     steps' latest change was made. It returns {} if no change has recorded a namespace's UID.
     """
     for step in steps:
-        if step.deletions and not step.place.namespace:
+        is_namespace_itself = not step.place.namespace
+        if step.deletions and is_namespace_itself:
             deleted = get_mapping(step.deletions[-1].body, "object")
             if get_uid(deleted):
                 return deleted

@@ -75,11 +75,11 @@ def _drop_surviving_claims(
     """
     if record.target.group in BUILT_IN_GROUPS:
         return list(changes)
-    uids = {volume.uid for volume in record.volumes}
-    saved = [change.entry.place for change in changes if change.is_from_operator]
+    claim_uids = {volume.uid for volume in record.volumes}
+    saved_places = [change.entry.place for change in changes if change.is_from_operator]
     surviving = set()
-    for place, live in try_reading_live_objects(context.cluster, saved).items():
-        if is_alive(live) and get_uid(live.document) in uids:
+    for place, live in try_reading_live_objects(context.cluster, saved_places).items():
+        if is_alive(live) and get_uid(live.document) in claim_uids:
             surviving.add(place)
     return [
         change
@@ -98,13 +98,13 @@ def _reopen_for_released_volumes(
     """
     if not record.has_released_volume(read_volumes_of(context.cluster, [record])):
         return list(changes)
-    is_gone = record.is_namespace and not read_targets(context.cluster, [record])
+    is_namespace_gone = record.is_namespace and not read_targets(context.cluster, [record])
     claims = {change.entry.place for change in changes if change.entry.place.resource == CLAIMS}
     reopened = []
     for change in changes:
         deleted = get_mapping(change.body, "object")
         is_mounting = any(mounts_claim(deleted, claim) for claim in claims)
-        reopens = is_gone or is_mounting or change.entry.place in claims
+        reopens = is_namespace_gone or is_mounting or change.entry.place in claims
         reopened.append(change._replace(undone=change.undone and not reopens))
     return reopened
 
@@ -118,11 +118,11 @@ def _keep_created_objects(
     approved, or was not by its creator. So only the deletion of such an object stays selected.
     """
     selected = [change.entry for change in changes if change.selected]
-    kept = find_created_objects_to_keep(selected, records)
+    kept_uids = find_created_objects_to_keep(selected, records)
     result = []
     for change in changes:
-        is_kept = change.entry.uid in kept and change.entry.operation != DELETE
-        result.append(change._replace(selected=change.selected and not is_kept))
+        deselects = change.entry.uid in kept_uids and change.entry.operation != DELETE
+        result.append(change._replace(selected=change.selected and not deselects))
     return result
 
 
@@ -179,8 +179,8 @@ def find_claims_without_entries(
         has_entry = record.target_uid in cascades.deletions
         if has_entry or record.approved < namespace.at - LONGEST_PRUNE:
             continue  # The history has the PVC, or it was gone before this accident.
-        saved = record.unpack_claims()
-        claims += [claim for claim in saved if claim.entry.namespace_uid == namespace.uid]
+        copies = record.unpack_claims()
+        claims += [claim for claim in copies if claim.entry.namespace_uid == namespace.uid]
     return claims
 
 

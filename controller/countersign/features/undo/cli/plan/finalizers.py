@@ -151,26 +151,26 @@ def _judge_step(
     """
     all_held = (*in_accident, *others)
     # 1. Known permissions
-    reached = []
+    at_risk = []
     if grants:
-        reached = [held for held in all_held if _may_finalize(step, grants, held)]
+        at_risk = [held for held in all_held if _may_finalize(step, grants, held)]
     if is_custom_resource_group(step.place.group):
-        reached += [
+        at_risk += [
             held for held in in_accident if not (_is_denied(held) or _is_aggregated_api(held))
         ]
-    if certain := [held for held in reached if held.unreadable is None]:
+    if certain := [held for held in at_risk if held.unreadable is None]:
         return _Danger(certain)
-    if reached:
-        server_errors_first = sorted(reached, key=_is_denied)
-        return _Danger(reached, server_errors_first[0].unreadable)
+    if at_risk:
+        server_errors_first = sorted(at_risk, key=_is_denied)
+        return _Danger(at_risk, server_errors_first[0].unreadable)
     # 2. Unknown permissions
     if unknown_rbac is None:
         return None
     if not unknown_rbac.is_denied:
-        reached = list(all_held)
+        at_risk = list(all_held)
     elif _is_workload(step):
-        reached = [held for held in all_held if not _has_outlasted(step, held)]
-    return _Danger(reached, unknown_rbac) if reached else None
+        at_risk = [held for held in all_held if not _has_outlasted(step, held)]
+    return _Danger(at_risk, unknown_rbac) if at_risk else None
 
 
 def _may_finalize(step: UndoStep, grants: Sequence[Grant], held: HeldObject) -> bool:

@@ -122,7 +122,7 @@ class GrantChecker:
             user = build_user(username)
             if not _applies_to(binding, user) or _applies_to(live, user):
                 continue
-            if not (self._is_registered(user) or _matches_by_claims(self._access, agents)):
+            if not (self._is_registered(user) or _uses_groups_or_extra(self._access, agents)):
                 yield username
 
     def _is_registered(self, user: UserInfo) -> bool:
@@ -165,7 +165,8 @@ class GrantChecker:
         self, accounts: set[NamespacedName], after: PrivilegedAccounts
     ) -> Iterator[str]:
         """Yields lines for the workloads of the accounts that are privileged `after` the undo."""
-        gaining = PrivilegedAccounts(accounts=frozenset(accounts))
+        # Unlike `in accounts`, this test also matches `*` as a namespace or a name.
+        is_in_accounts = PrivilegedAccounts(accounts=frozenset(accounts)).is_privileged
         namespaces = {namespace for namespace, _ in accounts}
         if ANY in namespaces:
             namespaces = {""}  # One list covers all namespaces.
@@ -176,7 +177,7 @@ class GrantChecker:
             for place, account in workloads.items():
                 if account is None:
                     lines.append(f"  {place.display_name} (its ServiceAccount cannot be read)")
-                elif gaining.is_privileged(*account) and after.is_privileged(*account):
+                elif is_in_accounts(*account) and after.is_privileged(*account):
                     lines.append(f"  {place.display_name} (ServiceAccount {account[1]})")
             if unreadable:
                 warnings.append(
@@ -255,7 +256,7 @@ def _applies_to(binding: Binding, user: UserInfo) -> bool:
     return user.username in binding.users or not user.groups.isdisjoint(binding.groups)
 
 
-def _matches_by_claims(access: LiveAccess, agents: Sequence[str]) -> bool:
+def _uses_groups_or_extra(access: LiveAccess, agents: Sequence[str]) -> bool:
     """Whether one of the agents is registered by a user's groups or `extra` fields.
 
     Entries store neither, so `_is_registered` cannot recognise such an agent from an entry.

@@ -68,9 +68,9 @@ def rewind_uninstalled_revisions(changes: Sequence[RecordedChange]) -> list[Reco
 def _set_status(deletion: RecordedChange, status: str) -> RecordedChange:
     """Returns the deletion with this status in its copy, both in the label and in Helm's data."""
     place = deletion.entry.place
-    stored = copy_json(deletion.body["object"])
+    document = copy_json(deletion.body["object"])
     try:
-        release = unpack_release(place, stored)
+        release = unpack_release(place, document)
     except ReleaseTooLargeError:
         # The revision is restored with the status `uninstalling`, and the verdict warns that it
         # was not checked (absent.py).
@@ -79,9 +79,9 @@ def _set_status(deletion: RecordedChange, status: str) -> RecordedChange:
         return deletion
     info = {**get_mapping(release, "info"), "status": status, "description": "Restored by undo"}
     info.pop("deleted", None)
-    stored["data"]["release"] = encode_release(place, {**release, "info": info})
-    stored["metadata"]["labels"]["status"] = status
-    return deletion._replace(body={"object": stored})
+    document["data"]["release"] = encode_release(place, {**release, "info": info})
+    document["metadata"]["labels"]["status"] = status
+    return deletion._replace(body={"object": document})
 
 
 def identify_release(step: UndoStep) -> UndoStep:
@@ -171,19 +171,19 @@ def _find_end_of_upgrade(
     3. the moment before the release's next revision was created.
     """
     release = parse_revision_name(creation.place).release
-    updates: list[datetime] = []
+    lost_update_times: list[datetime] = []
     for change in sorted(revision_changes, key=lambda change: change.entry.at):
         entry = change.entry
         if entry.at <= creation.at or parse_revision_name(entry.place).release != release:
             continue
         if entry.operation == CREATE:
-            return max(updates, default=entry.at - datetime.resolution)
+            return max(lost_update_times, default=entry.at - datetime.resolution)
         if entry.operation == UPDATE and entry.uid == creation.uid:
             if any(map(_leaves_pending, get_list(change.body, "fields"))):
                 return entry.at
             if entry.lost:
-                updates.append(entry.at)
-    return max(updates, default=None)
+                lost_update_times.append(entry.at)
+    return max(lost_update_times, default=None)
 
 
 def _leaves_pending(field: JsonObject) -> bool:
@@ -235,6 +235,7 @@ def adjust_steps_for_release(
     """
     created = [step for step in select_new_revisions(steps) if step.release == release]
     first = min(step.revision for step in created)
+    is_installation = first == 1
     name = release.partition("/")[2]
     ask_owner = NoteReason.LEFT_TO_OWNER.of(str(first))
     # 1. Unreadable or malformed revisions
@@ -242,17 +243,17 @@ def adjust_steps_for_release(
         why = NoteReason.RELEASE_UNREADABLE.of(live_revisions.error)
         if live_revisions.is_denied:
             why = NoteReason.RELEASE_FORBIDDEN.of()
-        return list(steps) if first == 1 else _skip_release(steps, release, why)
-    if first > 1 and any(NoteReason.MALFORMED in step.note_reasons for step in created):
+        return list(steps) if is_installation else _skip_release(steps, release, why)
+    if not is_installation and any(NoteReason.MALFORMED in step.note_reasons for step in created):
         return _skip_release(steps, release, NoteReason.RELEASE_MALFORMED.of(name), ask_owner)
     # 2. A later revision
     if _has_later_revision(created, live_revisions):
         why = NoteReason.LATER_REVISION.of(name)
-        if first == 1:
+        if is_installation:
             return _skip_writes_to_releases(steps, {release}, why)
         return _skip_release(steps, release, why, ask_owner)
     # 3. and 4. An installation, or no revision left to delete
-    if first == 1 or not any(step.live for step in created):
+    if is_installation or not any(step.live for step in created):
         return list(steps)
     # 5. Revert the upgrade
     return [_plan_deletion_if_new(step) if step.release == release else step for step in steps]
@@ -282,7 +283,8 @@ def _plan_deletion_if_new(step: UndoStep) -> UndoStep:
     The obstacle is cleared if the object is deleted after all, or if it is `NEW_WITH_DATA`: a PVC,
     for example, is meant to outlast the revert.
     """
-    if step.wanted or not step.live or step.action is not UndoAction.STAYS:
+    is_new = step.live and not step.wanted
+    if not is_new or step.action is not UndoAction.STAYS:
         return step
     place = step.place
     if NoteReason.NEW_WITH_DATA in step.note_reasons:

@@ -81,12 +81,12 @@ def _set_join_reasons(draft: Draft, reasons: dict[str, JoinReason]) -> Draft:
     The first cluster-scoped object of the application is *from outside*, and so is all that joined
     after it, except a disk's namespace. consent.py skips these together if the user declines.
     """
-    inside = set(takewhile(lambda name: reasons[name] is not JoinReason.IN_APPLICATION, reasons))
+    inside = set(takewhile(lambda key: reasons[key] is not JoinReason.IN_APPLICATION, reasons))
     steps = []
     for step in draft.steps:
-        name = step.place.key
-        is_inside = name in inside or reasons[name] is JoinReason.NAMESPACE_OF_DISK
-        steps.append(step._replace(reason=reasons[name], is_from_outside=not is_inside))
+        key = step.place.key
+        is_inside = key in inside or reasons[key] is JoinReason.NAMESPACE_OF_DISK
+        steps.append(step._replace(reason=reasons[key], is_from_outside=not is_inside))
     return draft._replace(steps=steps)
 
 
