@@ -28,22 +28,17 @@ from countersign.kube.errors import CountersignError
 
 
 def gather_selection(context: Context, history_filter: HistoryFilter) -> Selection:
-    """Returns a selection whose deletions are complete, with a history that has all their entries.
-
-    1. Find out what the arguments mean.
-    2. Wait for the selected deletions that have records.
-    3. Find the selected deletions that have caused others, and wait for those.
-    """
+    """Returns a selection whose deletions are complete, and whose history has all their entries."""
     terminal = context.terminal
-    # 1.
+    # 1. Find out what the arguments mean.
     may_ask = not context.options.yes
     choose = partial(choose_disk, terminal, command="undo", now=context.now, may_ask=may_ask)
     selection = select(context, history_filter, choose)
     for note in selection.notes:
         terminal.print_line(note)
-    # 2.
+    # 2. Wait for the selected deletions that have records.
     selection = _wait_for_records(context, selection)
-    # 3.
+    # 3. Find the selected deletions that have caused others, and wait for their cascades.
     selection = add_causes(context, history_filter, selection)
     for warning in (*selection.warnings, explain_unselected_deletions(history_filter, selection)):
         if warning:
@@ -56,8 +51,8 @@ def gather_selection(context: Context, history_filter: HistoryFilter) -> Selecti
 def _wait_for_records(context: Context, selection: Selection) -> Selection:
     """Waits until the deletions of the selected records are complete, and reads their entries.
 
-    In a selection of the kind CHANGES, a deletion that does not end fails only its own objects
-    (`Selection.unfinished`). In any other selection, it stops the undo.
+    If the user has selected changes from the history, a deletion that does not end fails only its
+    own objects (`Selection.unfinished`). If they have named a record or a disk, it stops the undo.
     """
     entries = [change.entry for change in selection.changes]
     entries += selection.causes
@@ -79,7 +74,7 @@ def _wait_for_records(context: Context, selection: Selection) -> Selection:
         else:
             complete.append(record)
     history = selection.history
-    if any(record.scope for record in complete):
+    if any(record.scope for record in complete):  # A scope says which entries belong to a record.
         history = context.reader.refresh(history, build_scope_of_records(complete))
     return selection._replace(history=history, records=complete, unfinished=unfinished)
 

@@ -65,8 +65,8 @@ def _wait_for_deletion(
 ) -> None:
     """Waits up to two minutes until `list_remains` returns no object.
 
-    Gives up sooner if two checks find the same held objects, and one of them has no pod that could
-    be its operator.
+    Gives up sooner if two checks in a row find the same held objects, and for one of these objects
+    there is no pod that could be the operator which removes its finalizer.
     """
     cluster = context.cluster
     reader = HeldObjectReader(cluster)
@@ -106,7 +106,7 @@ def _wait_for_deletion(
 def wait_for_blockers(context: Context, plan: Plan) -> bool:
     """Waits for the held objects that block the plan. Returns whether the plan must be rebuilt.
 
-    That is so if their operator has finished with them, or if a doomed one has begun to terminate.
+    The plan is outdated once the held objects are gone, or a doomed object has begun to terminate.
     """
     cluster = context.cluster
     places = {held.place for held in plan.blockers.held if held.unreadable is None}
@@ -119,6 +119,7 @@ def wait_for_blockers(context: Context, plan: Plan) -> bool:
 
     def list_remains() -> list[JsonObject]:
         live = select_present(read_live_objects(cluster, places))
+        # A doomed object is not terminating yet, so wait for its namespace.
         namespaces = {place.namespace for place in doomed & live.keys()}
         documents = [*live.values(), *get_existing_objects(cluster, "namespaces", namespaces)]
         return [document for document in documents if is_terminating(document)]
@@ -133,9 +134,10 @@ def wait_for_blockers(context: Context, plan: Plan) -> bool:
 
 
 def wait_for_record(context: Context, record: DeletionRecord) -> None:
-    """Waits until the record's target, namespaces and PVCs have finished terminating."""
+    """Waits until the record's deleted object, namespaces and PVCs have finished terminating."""
     cluster = context.cluster
     places = [claim.entry.place for claim in record.unpack_claims()]
+    # Do not wait for a PVC that a pod still uses. The PVC of a RELEASED record is already gone.
     if record.target.qualified_resource == CLAIMS and record.kind is not RecordKind.RELEASED:
         for place, claim in select_present(read_live_objects(cluster, places)).items():
             if is_terminating(claim) and (pods := list_blocking_pods(cluster, place)):
@@ -164,7 +166,7 @@ def wait_for_entries(
 ) -> Mapping[ObjectLocation, str]:
     """Waits until the entries' objects have finished terminating.
 
-    Returns the objects that may still be terminating, or whose namespace may, each with the reason.
+    Returns the reason for each object whose wait failed. A namespace fails with all its contents.
     """
     awaited_uids = {entry.uid for entry in entries}
     errors: dict[str, str] = {}

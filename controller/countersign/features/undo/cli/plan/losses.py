@@ -41,7 +41,7 @@ from countersign.kube.document import (
 )
 from countersign.kube.errors import CountersignError
 
-# No controller derives these kinds' data from their manifests, so only a deletion loses any.
+# No controller changes these kinds' data to match their manifests. Only deleting them loses data.
 _PASSIVE_KINDS: Final = ("namespaces", CLAIMS)
 _RECONCILE_REQUESTS: Final = (RESTARTED_AT, "argocd.argoproj.io/refresh", "reconcile.fluxcd.io/")
 
@@ -66,7 +66,8 @@ def stands_for_data(place: ObjectLocation, document: JsonObject, exempt: Collect
     from countersign.api.types import GroupResource  # noqa: PLC0415  # Likewise
 
     kind = GroupResource(place.group, place.resource)
-    # A terminating object counts too: its deletion policy still decides what happens to the data.
+    # Drop the deletionTimestamp, with which no finalizer would count. A terminating object's
+    # deletion policy still decides what happens to its data.
     alive = {"metadata": {"finalizers": get_list(document, "metadata", "finalizers")}}
     return kind in DATA_KINDS or bool(list_protecting_finalizers(kind, alive, exempt))
 
@@ -76,8 +77,8 @@ def spare_owners_of_data(
 ) -> list[UndoStep]:
     """Skips each deletion that would, or might, also delete an object that stands for data."""
     removals = [step for step in steps if step.action is UndoAction.DELETE]
-    # Only the dependents of custom resources are searched. The search lists every kind, and
-    # reverting a Helm upgrade of built-in kinds must not depend on that.
+    # Only the dependents of custom resources are searched. The search must list every kind, and
+    # its failure must not block the revert of a Helm upgrade that has only built-in kinds.
     custom = [step for step in removals if is_custom_resource_group(step.place.group)]
     dangers = _find_owners_of_data(cluster, custom, exempt) if custom else {}
     for step in removals:
@@ -125,9 +126,12 @@ def add_questions(
 ) -> list[UndoStep]:
     """Sets the `question` of each step that gives older contents to an object with data.
 
-    `later` are unselected deletions: the latest of each name that was reused and deleted again.
-    Without a `cluster`, nothing is read, and a step gets `may_get_question` if only the owners of
-    the live PVCs could tell.
+    A deleted object's data may have outlived it, so a restore is compared with the version that was
+    deleted last. If the object was recreated and deleted again after the selected deletion, the
+    caller passes the last deletion in `later`.
+
+    The command `changes` passes no `cluster`, to save reads. It is then unknown whether a custom
+    resource owns a live PVC. If the question depends on that, the step gets `may_get_question`.
     """
     deletions = {step.place.key: step.deletions[-1] for step in steps if step.deletions}
     deletions |= {change.entry.place.key: change for change in later if not change.entry.lost}
@@ -135,7 +139,6 @@ def add_questions(
     former_owners = trace_owners([step.deleted_copy for step in steps if step.is_claim], copies)
 
     def add_question(step: UndoStep) -> UndoStep:
-        # The data of a deleted object may have outlived it.
         deletion = deletions.get(step.place.key) if step.action is UndoAction.RESTORE else None
         latest = get_mapping(deletion.body, "object") if deletion else step.live
         try:
@@ -204,9 +207,10 @@ def _may_cause_loss(step: UndoStep, field: JsonObject) -> bool:
             new = {"spec": {"metadata": get_mapping(field, "new")}}
             return any(_may_cause_loss(step, inner) for inner in diff_fields(old, new))
         case ["spec", *_, "containers" | "initContainers", {}, "image"]:
-            return stands_for_data(step.place, document={}, exempt=())  # Only the kind counts.
+            # An older image counts only for a known kind, such as a database. Ignore finalizers.
+            return stands_for_data(step.place, document={}, exempt=())
         case ["metadata", "finalizers"] if is_terminating(step.live):
-            return True
+            return True  # The revert may remove the last finalizer, which completes the deletion.
         case _:
             return not is_passive
 
@@ -227,6 +231,7 @@ def could_revert_delete_data(wanted: JsonObject, live: JsonObject) -> bool:
     """Whether the revert would make a controller delete PVCs, a disk, or the object itself."""
     policy = ("spec", "persistentVolumeReclaimPolicy")
     frees_disk = get_string(wanted, *policy) == "Delete" and get_string(live, *policy) != "Delete"
+    # If the added owner is gone, the garbage collector may delete the object.
     gains_owner = not get_owner_uids(wanted) <= get_owner_uids(live)
     return frees_disk or gains_owner or drops_claims(wanted, live)
 

@@ -43,16 +43,18 @@ def add_retained_claims(context: Context, draft: Draft) -> Draft:
 
 
 def add_needed_copies(context: Context, draft: Draft) -> Draft:
-    """Adds the absent objects that the newest steps need, if they were deleted in the same minutes.
+    """Adds each absent object that was deleted within minutes of an object that needs it.
 
-    The newest steps are those from the index `draft.checked` on. A needed object that an earlier
-    run has restored joins too, so that repeating the command gives the same verdict. The history is
-    widened to all absent objects, so that the verdict can name a copy from another time.
+    The first `draft.checked` steps are left out, because an earlier call has checked their needs.
+    A needed object that an earlier run of `undo` has restored gets a step too, so that repeating
+    the command gives the same verdict.
     """
     kinds = RecordedKinds(context.reader, draft.history)
     unmet = find_unmet_needs(kinds, draft.steps, draft.checked)
     lacking = [*unmet.absent, *unmet.failed]
     places = {need.place for need in lacking}
+    # Read the history of each lacking object's namespace. Even if the object was deleted too long
+    # ago to be added, the verdict can then tell the user about its copy.
     scope = build_scope(place.effective_namespace for place in places)
     draft = draft._replace(
         history=context.reader.widen(draft.history, scope),
@@ -104,6 +106,7 @@ def _add_deleted_nearby(context: Context, draft: Draft, needs: Sequence[Need]) -
     changes = load_cascades(context.reader, history, cascades, list(causes))
     changes = [change for change in changes if change.entry.place not in planned]
     steps = list(draft.steps)
+    # `helm uninstall` marks a revision as `uninstalling` first. It must not return in that state.
     for step in plan_steps(context, rewind_uninstalled_revisions(changes)):
         if step.has_read_failed or _is_missing_or_back(step):
             note = notes[step.place]
@@ -121,8 +124,8 @@ def _find_deletions_of_needs(
         times = [change.entry.at for change in step.deletions or step.changes]
         is_in_same_namespace = need.place.effective_namespace == need.needed_by.effective_namespace
         for entry in copies.find_deleted_near(need, times):
-            # A tenant can name any object as an owner, or in a manifest. So an object in another
-            # namespace joins only if its own annotations name the Helm release.
+            # A tenant could have anybody's object restored, by naming it as an owner or in a Helm
+            # manifest. So an object in another namespace must itself name the Helm release.
             if is_in_same_namespace or copies.is_part_of(entry, need.release):
                 deletions.setdefault(entry, need)
     return deletions
@@ -136,22 +139,21 @@ def _build_notes(
     for cause in causes:
         for entry in cascades.expand([cause]):
             notes[entry.place] = NoteReason.WENT_WITH.of(cause.place)
-    for cause, need in causes.items():
+    for cause, need in causes.items():  # If both notes apply, NEEDED wins.
         notes[cause.place] = NoteReason.NEEDED.of(need.needed_by, cause.username)
     return notes
 
 
 def _is_missing_or_back(step: UndoStep) -> bool:
-    """Whether the object is still to be restored, or exists again."""
     return step.is_back or step.action in (UndoAction.RESTORE, UndoAction.FINISH)
 
 
 def add_namespaces_of_claims(context: Context, draft: Draft) -> Draft:
-    """Adds the absent namespaces of retained PVCs, each as it was last saved with one of them."""
+    """Adds the absent namespaces of the draft's retained PVCs, from the copies in the records."""
     volumes = {get_volume_name(step.wanted) for step in draft.steps if needs_old_volume(step)}
     planned = {step.place for step in draft.steps}
     saved = {}
-    for record in reversed(context.records):
+    for record in reversed(context.records):  # Oldest first, so the newest copy wins.
         change = record.unpack_namespace()
         if change and change.entry.place not in planned and volumes & set(record.volume_names):
             saved[change.entry.place] = change

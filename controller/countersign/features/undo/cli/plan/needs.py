@@ -250,8 +250,8 @@ def list_needs_of_members(
 ) -> list[Need]:
     """Returns what the restored `members` of a Helm release need: the objects in its manifest.
 
-    The manifest is that of the `revision` that has stayed in the cluster, at `place`. A member that
-    it does not list has left the release, and needs nothing of it. Raises ReleaseTooLargeError.
+    `revision` is the release's live revision, at `place`. The first member that its manifest lists
+    gets all the needs. An unlisted member has left the release. Raises ReleaseTooLargeError.
     """
     listed = dict(locate_manifest(place, revision, kinds))
     names = {needed.key for needed in listed}
@@ -268,8 +268,8 @@ def list_needs_of_members(
 def is_disk_alone(step: UndoStep) -> bool:
     """Whether the step restores a PVC by itself, from the copy that was saved with its disk.
 
-    Such a copy does not show that anything else was recorded, so the PVC's needs are optional. A
-    PVC that has joined other restored objects is not alone: without its owner, they are incomplete.
+    A disk can be retained although the history has recorded nothing, so the PVC's absent owner is
+    only a warning. If the PVC is in the plan for another restored object, its owner is required.
     """
     is_saved = step.is_claim and all(change.is_from_operator for change in step.deletions)
     return is_saved and step.reason is not JoinReason.DISK_OF_OBJECT

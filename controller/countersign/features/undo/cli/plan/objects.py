@@ -83,7 +83,7 @@ def plan_undo(
         presence = live[place]
         if isinstance(presence, Unreadable):
             selected = [change for change in group if change.selected]
-            if presence.is_denied:  # What somebody else has undone must not fail this user's run.
+            if presence.is_denied:  # Lacking access is no failure if the change is already undone.
                 selected = [change for change in selected if not change.is_fully_undone]
             if selected:
                 steps.append(_plan_unreadable(place, selected, presence, created=created))
@@ -117,6 +117,7 @@ def _plan_unreadable(
     )
     operations = [change.entry.operation for change in changes]
     would_stay = not created and operations[0] == CREATE
+    # After a server's error, as opposed to a denial, a recorded deletion always fails the step.
     may_be_deleted = step.has_read_failed and DELETE in operations
     if may_be_deleted or not would_stay:
         return step.skip(note)
@@ -150,6 +151,7 @@ def plan_undo_step(
         return step.skip(NoteReason.MALFORMED.of())
     if step.action is not UndoAction.NOTHING:
         return step
+    # `undo` removes its own field manager last. If it is still there, an earlier run broke off.
     managers = get_list(live, "metadata", "managedFields")
     if any(get_string(manager, "manager") == UNDO_FIELD_MANAGER for manager in managers):
         return step.take(UndoAction.FINISH)
@@ -163,10 +165,11 @@ def plan_undo_step(
 
 
 def _is_deleted_again(changes: Sequence[RecordedChange], live: JsonObject) -> bool:
-    """Whether the object would have to be restored, if no earlier run had undone its changes."""
+    """Whether an earlier run has undone the object's changes, but the object is missing again."""
     is_alive = live and not is_terminating(live)
     if is_alive or not any(change.undone for change in changes):
         return False
+    # Plan as if nothing had been undone, to see whether the object should exist.
     again = plan_undo_step([change._replace(undone=False) for change in changes], live)
     is_missing = again.action in (UndoAction.RESTORE, UndoAction.CANNOT)
     return is_missing and not _is_routinely_removed(again.place, again.wanted)
@@ -184,7 +187,10 @@ def _is_routinely_removed(place: ObjectLocation, copy: JsonObject) -> bool:
 
 
 def _name_latest_copy(changes: Sequence[RecordedChange]) -> list[str]:
-    """Names the entries of the latest deletion, by anyone, and its object's selected changes."""
+    """Names the entries that the user must pass to `undo` to get the latest copy back.
+
+    They are the latest deletion, selected or not, and the selected changes with the same UID.
+    """
     deletions = [change for change in changes if change.entry.operation == DELETE]
     latest = (deletions or changes)[-1]
     same = [change for change in changes if change.entry.uid == latest.entry.uid]
@@ -211,7 +217,7 @@ def _choose_action(
     if rewind.was_deleted:
         step = plan_recreation(step, rewind, replace=replace)
         if step.action is not UndoAction.REPLACE and current not in ({}, step.live):
-            # Somebody else's newer object stays, but without the selected changes.
+            # A newer object keeps the name, but the selected updates to it are reverted.
             return plan_revert(step._replace(wanted=current), replace=replace)
         return step
     if rewind.is_new:
@@ -219,6 +225,7 @@ def _choose_action(
         return _plan_removal(step, exempt, created=created)
     if step.live:
         return plan_revert(_set_wanted(step, rewind.current), replace=replace)
+    # The object is absent. That fails if it existed before, and the last change is no deletion.
     operations = [change.entry.operation for change in step.changes]
     if operations and operations[0] == UPDATE and operations[-1] != DELETE:
         return step.skip(NoteReason.NOT_FOUND.of(), action=UndoAction.STAYS)
@@ -295,7 +302,7 @@ def plan_recreation(step: UndoStep, rewind: Rewind, *, replace: bool = False) ->
         if step.live:
             return step.take(UndoAction.NOTHING)
         return step.take(UndoAction.STAYS, NoteReason.WOULD_RUN_AGAIN.of())
-    if not step.wanted:
+    if not step.wanted:  # The history has no copy.
         return step.take(UndoAction.CANNOT)
     if step.live and not is_terminating(step.live):
         return _plan_replacement(step, rewind, replace=replace)
@@ -317,7 +324,7 @@ def _plan_replacement(step: UndoStep, rewind: Rewind, *, replace: bool) -> UndoS
         return step.take(UndoAction.NOTHING)
     if step.is_claim and not get_volume_name(step.wanted):  # The deleted PVC had no data.
         return step.take(UndoAction.NOTHING)
-    # A controller's newer version stays, unless the selected changes created it, or with --replace.
+    # What a controller has recreated serves as well, unless that creation is being undone too.
     is_derived = is_regenerated(step.place, step.wanted) and is_regenerated(step.place, step.live)
     if is_derived and not (rewind.is_new or replace):
         return step.take(UndoAction.NOTHING)
@@ -345,6 +352,7 @@ def _is_later_run_of_hook(step: UndoStep) -> bool:
 
 def _may_replace(step: UndoStep, rewind: Rewind, *, replace: bool) -> bool:
     """Whether `undo` may overwrite the newer object. `replace` is the flag `--replace`."""
+    # Kinds that hold data, and Jobs, are never replaced without the flag.
     needs_flag = step.place.qualified_resource in (*DATA_HOLDING_KINDS, "jobs.batch")
     # `is_untouched` means that the selected changes created it, and nobody else has changed it.
     if rewind.is_untouched and not needs_flag:
@@ -358,7 +366,7 @@ def _may_replace(step: UndoStep, rewind: Rewind, *, replace: bool) -> bool:
 def _is_bare_default_account(step: UndoStep) -> bool:
     """Whether the live object is the ServiceAccount `default`, as Kubernetes has recreated it.
 
-    Kubernetes does that at once, without what people had added.
+    Kubernetes recreates it at once, but without what people had added, such as pull secrets.
     """
     if (step.place.qualified_resource, step.place.name) != ("serviceaccounts", "default"):
         return False

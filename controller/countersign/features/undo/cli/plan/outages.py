@@ -75,7 +75,8 @@ def count_stopped_as_replaced(steps: Sequence[UndoStep]) -> list[UndoStep]:
     stopped = {step.place for step in list_replaced_with_claims(steps)}
     counted = []
     for step in steps:
-        # The changes of a live object cannot be checked against its successor.
+        # Leave out a step that has changes of the live workload itself. They could not be verified
+        # on the recreated workload, which is another object.
         is_unchanged = step.action is UndoAction.NOTHING and (step.recreates or not step.changes)
         is_counted = is_unchanged and step.place in stopped
         counted.append(step.take(UndoAction.REPLACE) if is_counted else step)

@@ -3,9 +3,9 @@
 For example, uninstalling an operator deletes its namespace, but also its ClusterRoles and CRDs, and
 with the CRDs all their custom resources.
 
-joins.py calls both `add_` functions repeatedly. They add nothing until the needs of all steps have
-been checked. So whatever joins later is in the plan only because of the objects that they added
-(`UndoStep.is_from_outside`). The functions raise CountersignError.
+joins.py calls both `add_` functions repeatedly. They add nothing until needed.py has checked what
+all steps need (`draft.checked`). So any step that is added after theirs is in the plan only because
+of an outside object (`UndoStep.is_from_outside`). The functions raise CountersignError.
 """
 
 from collections.abc import Sequence
@@ -46,6 +46,7 @@ def add_cluster_copies(context: Context, draft: Draft) -> Draft:
         nearby = draft.outside_index.list_linked(application.steps_by_key, deletions)
     else:
         nearby = list_cluster_deletions_near(history, deletions)
+    # A deletion that was undone before the application was deleted is from an earlier accident.
     candidates = [
         entry
         for entry in nearby
@@ -112,7 +113,7 @@ def add_contents_of_cluster_objects(context: Context, draft: Draft) -> Draft:
 
 
 def _list_restored(context: Context, steps: Sequence[UndoStep]) -> list[UndoStep]:
-    """Returns the steps that bring back a deleted object, without lone PVCs and `--except`."""
+    """Returns the steps that bring back the application. A PVC restored by itself is not one."""
     restored = []
     for step in steps:
         comes_back = step.deletions and get_resulting_object(step)
@@ -125,7 +126,7 @@ def _may_have_contents(deletion: HistoryEntry) -> bool:
     """Whether the object is a CRD that may have had objects, or a cluster-wide custom resource."""
     place = deletion.place
     if place.qualified_resource == DEFINITIONS:
-        return deletion.object_count != 0
+        return deletion.object_count != 0  # None means that the count is unknown.
     return (
         deletion.is_cluster_copy and not place.namespace and is_custom_resource_group(place.group)
     )

@@ -79,7 +79,7 @@ def build_plan(context: Context, selection: Selection) -> Plan:
 
     # Pass 1: gather the objects
     draft = join_objects(context, selection)
-    draft = draft._replace(steps=mark_parts(draft.steps))
+    draft = draft._replace(steps=mark_parts(draft.steps))  # Sets `UndoStep.part_of`.
 
     # Pass 2: leave out
     steps = _drop_excepted_steps(draft, context.options)
@@ -163,7 +163,7 @@ def _drop_excepted_steps(draft: Draft, options: UndoOptions) -> list[UndoStep]:
 def _select_undone_records(
     selection: Selection, steps: Sequence[UndoStep]
 ) -> Sequence[DeletionRecord]:
-    """Returns the record that the user has named, or else those of which something is restored."""
+    """Returns the record that the user has named, or else each record with a restored object."""
     if selection.kind is SelectionKind.DELETION:
         return selection.records
     undone = []

@@ -67,7 +67,7 @@ def find_privileged_steps(
 
 
 def _is_cluster_copy(step: UndoStep) -> bool:
-    """Whether a cluster-scoped object is unselected, or was copied by `recordDeletions: Always`."""
+    """Whether it is cluster-scoped, and outside.py added it or `recordDeletions` copied it."""
     is_copied = any(change.entry.is_cluster_copy for change in step.deletions)
     return not step.place.effective_namespace and (step.is_from_outside or is_copied)
 
@@ -77,12 +77,13 @@ def _explain_privilege(access: LiveAccess, step: UndoStep, own_namespaces: Colle
     place = step.place
     is_in_system_namespace = place.effective_namespace in (KUBE_SYSTEM, *own_namespaces)
     is_cluster_rbac = place.group == RBAC and not place.namespace
+    # UNSEEN_GROUPS include webhook configurations, APIServices and Countersign's own resources.
     if is_in_system_namespace or is_cluster_rbac or place.group in UNSEEN_GROUPS:
         return _WHOLE_CLUSTER
     if step.action is UndoAction.DELETE:
         return ""
-    # The agent rules do not suffice for RBAC. They rely on the API server, which lets an agent
-    # grant only what it holds, and an administrator anything.
+    # A write is privileged if the *agent rules* would deny it to an agent. For RBAC, those rules
+    # rely on the API server's check against escalation, which an administrator always passes.
     if place.resource.endswith(("roles", "rolebindings")) and _adds_grant(step):
         return "it grants permissions"
     return _find_agent_rule_violation(access, _build_admission_request(step))
@@ -137,14 +138,16 @@ def _build_admission_request(step: UndoStep) -> Request:
 def _find_agent_rule_violation(access: LiveAccess, request: Request) -> str:
     """Runs the agent rules on the client, and describes the first that may deny the request."""
     for rule in RULES:
+        # The rule with `only_unrecorded_secrets` guards against lost data, not gained permissions.
         if rule.only_unrecorded_secrets or not rule.matches_request(request):
             continue
         if rule.account is CUSTOM_ACCOUNT:
-            # A forged object may name a harmless ServiceAccount in a field that the API server
-            # drops.
+            # A forged custom resource may name a harmless ServiceAccount in a field that the API
+            # server drops, and so run with another.
             return "its ServiceAccount cannot be checked"
         if rule.evaluator and not access.is_readable:
             return "you may not list roles, so its permissions are unknown"
+        # A rule without an evaluator denies every request that it matches.
         if rule.evaluator is None or rule.evaluate_request(
             _build_rule_context(access, rule, request)
         ):

@@ -77,16 +77,20 @@ class Version:
             return 0
         reverted = 0
         fields = list_unreverted_fields(change)
-        failed_in_later_updates = list(self._failed)  # The fields of one update do not overlap.
+        # This older update may have changed a failed field too, and then knows an older value of
+        # it. The fields of one update do not overlap, so only later updates' failures matter.
+        failed_in_later_updates = list(self._failed)
         for field in fields:
             name = format_field_path(field)
             for key in failed_in_later_updates:
                 self._failed[key] = rewind_old_value(self._failed[key], field)
+            # Restoring a list item beside its renamed version would give, say, two containers.
             if is_item_renamed_and_not_revertible(self.document, field, fields, self._failed):
                 self._failed[name] = field
             # Once somebody else has written a field, its older changes are not reverted either.
             elif name not in self._failed and revert_field(self.document, field):
                 reverted += 1
+            # An unproven update may never have been stored, so finding the old value is no failure.
             elif change.proven or not has_value_from_before_change(self.document, field):
                 self._failed[name] = field
         return reverted
@@ -143,13 +147,15 @@ class Rewind:
             return self.earliest.revert_update(change)
         if change.entry.operation == CREATE:
             self._revert_creation(change)
-        # If somebody else recreated the object between two deletions, their version is newer.
+        # A deletion. If a later deletion's copy is still here, no selected change created that
+        # object. Somebody else did, and their newer version is the one to restore.
         elif not (self.was_deleted and self.earliest.document):
             self.earliest = Version(get_mapping(change.body, "object"), change.why_lost)
             self.was_deleted = True
         return 0
 
     def _revert_creation(self, change: RecordedChange) -> None:
+        """Empties `current`, `earliest` or both, if they are the object that the change created."""
         document = self.earliest.document
         if change.entry.uid == self._live_uid and not self.was_deleted:
             self.is_new = True

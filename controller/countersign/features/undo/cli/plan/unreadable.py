@@ -25,14 +25,14 @@ def skip_dependents_of_failed_reads(steps: Sequence[UndoStep]) -> list[UndoStep]
     unread = [step for step in steps if step.has_read_failed]
     if not unread:
         return list(steps)
-    # 1.
+    # 1. Helm releases. Any object that changed after an upgrade began may be part of it.
     by_release = {step.release: step.place for step in unread if step.revision}
     for revision in select_reverted_upgrades(steps):
         began = revision.changes[0].entry.at
         for step in unread:
             if step.changes[-1].entry.at >= began:
                 by_release[revision.release] = step.place
-    # 2.
+    # 2. Workloads
     workloads = {step.place.namespace: step.place for step in unread if step.place.group == "apps"}
     # For each affected object, the unreadable object on which it depends
     depends_on = {step.place: step.place for step in unread}
@@ -42,7 +42,7 @@ def skip_dependents_of_failed_reads(steps: Sequence[UndoStep]) -> list[UndoStep]
             depends_on[step.place] = by_release[step.release]
         elif replaces_claim and step.place.namespace in workloads:
             depends_on[step.place] = workloads[step.place.namespace]
-    # 3.
+    # 3. Effects. An object that is already in `depends_on` keeps its value.
     depends_on = _find_effects(steps, depends_on) | depends_on
     return [_skip_if_it_writes(step, depends_on.get(step.place)) for step in steps]
 

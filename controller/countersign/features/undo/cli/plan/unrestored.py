@@ -33,18 +33,19 @@ def find_unrestored_copies(
         by_uid.setdefault(change.entry.uid, []).append(change)
     unrestored = []
     restored: JsonObject = {}
-    for object_changes in reversed(by_uid.values()):
+    for object_changes in reversed(by_uid.values()):  # The newest object comes first.
         first = object_changes[0]
         deletion = object_changes[-1]
         copy = get_mapping(deletion.body, "object")
         if deletion.entry.operation != DELETE or not copy:
             continue
+        # If only the creation is undone, the step sees just a deletion, and can restore the copy.
         is_only_creation_undone = first.undone and not deletion.undone
         if first.entry.operation == CREATE and not is_only_creation_undone:
             loses_nothing = _held_no_work_of_others(object_changes, created=created)
-        elif restored:
+        elif restored:  # A newer copy is restored, so this one matters only if it differs.
             loses_nothing = not compare_with_recreated(deletion.entry.place, copy, restored)
-        else:  # The step restores this copy, which is the newest of those that count.
+        else:  # The step restores this copy: the newest of an object that need not stay deleted.
             restored = copy
             loses_nothing = True
         if not (loses_nothing or deletion.undone) and _is_restorable_by_name(deletion):
@@ -59,7 +60,9 @@ def _held_no_work_of_others(changes: Sequence[RecordedChange], *, created: bool)
     if not created and (len(authors) > 1 or deletion.entry.is_approved):
         return False
     version = Version(get_mapping(deletion.body, "object"))
-    # The digest also differs once Kubernetes has bound a PVC, scaled a workload or converted it.
+    # Without the selected updates, the copy should match the digest that was saved at its creation.
+    # A difference proves nothing if the API version differs, or if Kubernetes has written to the
+    # object, as by binding a PVC. Assume then that nobody else has edited it.
     is_converted = changes[0].entry.place != deletion.entry.place
     if is_converted or version.is_partly_managed_by_kubernetes():
         return True

@@ -49,8 +49,9 @@ def find_retaining_record(
 ) -> DeletionRecord | None:
     """Returns the newest record that retains the PVC's old volume, or None if none does.
 
-    Several may list the same PVC, as when two custom resources have mounted it. The record that is
-    being undone then wins, since freeing a volume through another would count as undoing that too.
+    `records` must have the newest first. Several may list the same PVC, as when two deleted custom
+    resources had mounted it. The record of the deletion that is being undone then wins: taking the
+    volume from another record would count as undoing that record's deletion too.
     """
     binding = (get_volume_name(claim.wanted), claim.place.namespaced_name)
     by_claim_uid: dict[str, list[DeletionRecord]] = {}
@@ -61,6 +62,7 @@ def find_retaining_record(
                 by_claim_uid.setdefault(listed.uid, []).append(record)
     if not by_claim_uid:
         return None
+    # Several PVCs of this name may have had the volume in turn. Only the latest counts.
     newest = next(iter(by_claim_uid.values()))
     for record in newest:
         if any(record.includes(deletion.entry) for deletion in claim.deletions):
@@ -83,9 +85,7 @@ def plan_binding(
     """Decides whether a deleted PVC can get its old volume back. Other steps are unchanged.
 
     The step is skipped if the volume is gone or not retained, since the PVC would come back empty.
-    If the step writes nothing because a live PVC has the name, that PVC gets the volume (`BIND`).
-    The exception is a name conflict in which the live PVC has another volume, or in which only
-    `retainVolumes: Always` retains the old one. That needs `--replace`.
+    If the step writes nothing because a live PVC has the name, that PVC usually gets the volume.
     """
     if not needs_old_volume(step):
         return step
@@ -97,8 +97,10 @@ def plan_binding(
         return step.skip(NoteReason.VOLUME_NOT_RETAINED.of(volume))
     if step.writes:
         return step
-    # Anybody may have created a PVC that waits under this name, and nobody has reviewed the
-    # deletion that released a volume.
+    # A live PVC that differs from the deleted one needs `--replace` in two cases: if it has its own
+    # volume, or if only the setting `retainVolumes: Always` has kept the old volume (RELEASED).
+    # Nobody has reviewed such a deletion, and anybody may have created the PVC that would get the
+    # data.
     is_taken = get_volume_name(step.live) or record.kind is RecordKind.RELEASED
     if step.action is UndoAction.DIFFERS and is_taken:
         return step.skip(NoteReason.CLAIM_TAKEN.of(volume, format_time(record.until)))
@@ -110,7 +112,8 @@ def find_claims_deleted_with(
 ) -> list[RecordedChange]:
     """Returns the retained PVCs that belonged to the steps' objects when these were deleted.
 
-    A disk that an object had dropped earlier is outdated, and its operator might prefer it.
+    A PVC that was deleted earlier does not return. Its data is outdated, but a database's operator
+    might choose it over the current data.
     """
     deleted = [step for step in steps if step.deletions and step.wanted]
     claims = {}
@@ -136,7 +139,10 @@ def find_claims_mounted_by(
 def _list_released_claims(
     steps: Sequence[UndoStep], records: Sequence[DeletionRecord], volumes: Mapping[str, JsonObject]
 ) -> Iterator[_ReleasedClaim]:
-    """Yields the retained PVCs that have an unbound volume and no step yet, the oldest first."""
+    """Yields the retained PVCs that have an unbound volume and no step yet.
+
+    The oldest comes first, so that a caller's dict keeps the newest PVC of each name.
+    """
     planned = {step.place for step in steps}
     for record in reversed(records):
         for claim in record.unpack_claims():
@@ -146,8 +152,9 @@ def _list_released_claims(
 
 
 def _may_belong_to(step: UndoStep, claim: RecordedChange, record: DeletionRecord) -> bool:
-    """Whether the PVC was owned or perhaps used by the step's object, or was own work inside it."""
+    """Whether the step's object owned the PVC, or may have used it."""
     if step.place.is_namespace:
+        # Of a namespace's PVCs, only those count here that were retained as an agent's own work.
         return record.kind is RecordKind.OWN_WORK and record.namespaces == [step.place.name]
     is_owner = step.deletions[0].entry.uid in get_owner_uids(claim.body["object"])
     return is_owner or may_use_claim(step.wanted, claim.entry.place)
@@ -190,7 +197,8 @@ def find_claims_lost_by_replacing(
 ) -> DangerToClaims | None:
     """Returns the first workload in `group` whose deletion may delete a PVC outside the group.
 
-    The group's own PVCs are safe, because their volumes are retained before they are replaced.
+    `group` has the steps that `--replace` deletes together (`list_replaced_with_claims`). The PVCs
+    among them are safe, because their volumes are retained first.
     """
     retained = [get_uid(step.live) for step in group if step.is_claim]
     for step in group:
