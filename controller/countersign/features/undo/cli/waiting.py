@@ -78,9 +78,9 @@ def _wait_for_deletion(
         nonlocal remains, held
         remains = list_remains()
         if remains and next(polls) % _POLLS_BETWEEN_CHECKS == 0:
-            earlier = name_held_objects(held)
+            earlier_names = name_held_objects(held)
             held = reader.list_awaited(remains)
-            is_unchanged = held and name_held_objects(held) == earlier
+            is_unchanged = held and name_held_objects(held) == earlier_names
             if is_unchanged and not Operators(cluster, {}).may_all_be_finalized(held, context.now):
                 raise DeletionStuckError(held)
         return not remains

@@ -79,8 +79,8 @@ def spare_owners_of_data(
     removals = [step for step in steps if step.action is UndoAction.DELETE]
     # Only the dependents of custom resources are searched. The search must list every kind, and
     # its failure must not block the revert of a Helm upgrade that has only built-in kinds.
-    custom = [step for step in removals if is_custom_resource_group(step.place.group)]
-    dangers = _find_owners_of_data(cluster, custom, exempt) if custom else {}
+    custom_removals = [step for step in removals if is_custom_resource_group(step.place.group)]
+    dangers = _find_owners_of_data(cluster, custom_removals, exempt) if custom_removals else {}
     for step in removals:
         if danger := _explain_danger_to_claims(cluster, step):
             dangers[step.place] = danger
@@ -184,7 +184,9 @@ def _diff_with(step: UndoStep, latest: JsonObject) -> Sequence[JsonObject]:
     if step.action is UndoAction.REVERT:
         return diff_fields(step.wanted, latest)
     is_passive = step.place.qualified_resource in _PASSIVE_KINDS
-    if step.action not in RECREATIONS or is_passive or latest in ({}, step.wanted):
+    if step.action not in RECREATIONS or is_passive:
+        return []
+    if not latest or latest == step.wanted:
         return []
     written = build_restore_manifest(step.place, step.wanted)
     return diff_fields(written, build_restore_manifest(step.place, latest))
@@ -240,6 +242,8 @@ def drops_claims(wanted: JsonObject, live: JsonObject) -> bool:
     """Whether a StatefulSet would lose pods, and delete their PVCs."""
     if get_string(wanted, "spec", "persistentVolumeClaimRetentionPolicy", "whenScaled") != "Delete":
         return False
-    staying = list_ordinals(wanted)
-    running = list_ordinals(live)
-    return bool(running) and (running[0] not in staying or running[-1] not in staying)
+    wanted_ordinals = list_ordinals(wanted)
+    live_ordinals = list_ordinals(live)
+    if not live_ordinals:
+        return False
+    return live_ordinals[0] not in wanted_ordinals or live_ordinals[-1] not in wanted_ordinals

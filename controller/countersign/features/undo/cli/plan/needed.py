@@ -33,10 +33,10 @@ def add_retained_claims(context: Context, draft: Draft) -> Draft:
     """Adds the PVCs of restored objects, and decides whether each PVC gets its old volume."""
     records = context.records
     steps = list(draft.steps)
-    names = [get_volume_name(step.wanted) for step in steps if needs_old_volume(step)]
+    volume_names = [get_volume_name(step.wanted) for step in steps if needs_old_volume(step)]
     for record in records:
-        names += record.volume_names
-    volumes = read_volumes(context.cluster, names)
+        volume_names += record.volume_names
+    volumes = read_volumes(context.cluster, volume_names)
     steps += plan_steps(context, find_claims_deleted_with(steps, records, volumes))
     steps += plan_if_missing(context, find_claims_mounted_by(steps, records, volumes))
     return draft._replace(steps=[plan_binding(step, records, volumes) for step in steps])
@@ -152,10 +152,10 @@ def add_namespaces_of_claims(context: Context, draft: Draft) -> Draft:
     """Adds the absent namespaces of the draft's retained PVCs, from the copies in the records."""
     volumes = {get_volume_name(step.wanted) for step in draft.steps if needs_old_volume(step)}
     planned = {step.place for step in draft.steps}
-    saved = {}
+    copies = {}
     for record in reversed(context.records):  # Oldest first, so the newest copy wins.
         change = record.unpack_namespace()
         if change and change.entry.place not in planned and volumes & set(record.volume_names):
-            saved[change.entry.place] = change
-    namespaces = plan_if_missing(context, list(saved.values()))
+            copies[change.entry.place] = change
+    namespaces = plan_if_missing(context, list(copies.values()))
     return draft._replace(steps=[*namespaces, *draft.steps])

@@ -68,7 +68,7 @@ class NeededCopies:
         if need.relation is Relation.ENDPOINTS:
             self._index_slices()
         deletions = self._by_object[need.place.key]
-        return [entry for entry in deletions if need.uid in ("", entry.uid)]
+        return [entry for entry in deletions if not need.uid or entry.uid == need.uid]
 
     def _index_slices(self) -> None:
         """Indexes each deleted EndpointSlice under the key of its Service's Endpoints.

@@ -89,13 +89,13 @@ def plan_undo(
                 steps.append(_plan_unreadable(place, selected, presence, created=created))
             continue
         document = get_document(presence)
-        stored = select_changes_persisted_by_api_server(group, document)
-        if selected := [change for change in stored if change.selected]:
+        stored_changes = select_changes_persisted_by_api_server(group, document)
+        if selected := [change for change in stored_changes if change.selected]:
             step = plan_undo_step(
                 selected, document, created=created, replace=replace, exempt=exempt
             )
             if step.action is UndoAction.NOTHING and _is_deleted_again(selected, document):
-                note = NoteReason.GONE_AGAIN.of(_name_latest_copy(stored))
+                note = NoteReason.GONE_AGAIN.of(_name_latest_copy(stored_changes))
                 step = step.skip(note, action=UndoAction.STAYS)
             steps.append(step)
     return steps
@@ -193,8 +193,8 @@ def _name_latest_copy(changes: Sequence[RecordedChange]) -> list[str]:
     """
     deletions = [change for change in changes if change.entry.operation == DELETE]
     latest = (deletions or changes)[-1]
-    same = [change for change in changes if change.entry.uid == latest.entry.uid]
-    return [change.entry.name for change in same if change.selected or change is latest]
+    same_object = [change for change in changes if change.entry.uid == latest.entry.uid]
+    return [change.entry.name for change in same_object if change.selected or change is latest]
 
 
 def _set_aside(step: UndoStep, unrestored: Sequence[RecordedChange]) -> UndoStep:
@@ -216,7 +216,7 @@ def _choose_action(
     current = rewind.current.document
     if rewind.was_deleted:
         step = plan_recreation(step, rewind, replace=replace)
-        if step.action is not UndoAction.REPLACE and current not in ({}, step.live):
+        if step.action is not UndoAction.REPLACE and current and current != step.live:
             # A newer object keeps the name, but the selected updates to it are reverted.
             return plan_revert(step._replace(wanted=current), replace=replace)
         return step

@@ -40,7 +40,7 @@ def add_cluster_copies(context: Context, draft: Draft) -> Draft:
     draft = draft._replace(history=history)
     planned = {step.place.key for step in draft.steps}
     deletions = [step.deletions[-1].entry for step in restored]
-    ended = max(deletion.at for deletion in deletions)
+    deleted_at = max(deletion.at for deletion in deletions)
     application = Application(restored, draft.needed, ServedKinds(context.cluster))
     if draft.outside_index:
         nearby = draft.outside_index.list_linked(application.steps_by_key, deletions)
@@ -50,7 +50,7 @@ def add_cluster_copies(context: Context, draft: Draft) -> Draft:
     candidates = [
         entry
         for entry in nearby
-        if not (entry.place.key in planned or context.reader.was_undone_before(entry, ended))
+        if not (entry.place.key in planned or context.reader.was_undone_before(entry, deleted_at))
     ]
     if not candidates:
         return draft

@@ -159,18 +159,18 @@ def _find_agent_rule_violation(access: LiveAccess, request: Request) -> str:
 
 
 def _build_rule_context(access: LiveAccess, rule: AgentRule, request: Request) -> RuleContext:
-    related = None
+    related_object = None
     if rule.reads:
         target = rule.reads(request)
-        related = access.get_objects(target.resource).get((target.namespace, target.name))
+        related_object = access.get_objects(target.resource).get((target.namespace, target.name))
     account = ""
     if rule.account:
-        account = rule.account.evaluate(build_cel_variables_for_request(request, related))
+        account = rule.account.evaluate(build_cel_variables_for_request(request, related_object))
     return RuleContext(
         request=request,
         who=_ANY_AGENT,
         snapshot=access.snapshot,
         privileged_accounts=access.privileged_accounts,
-        related_object=related,
+        related_object=related_object,
         account=account,
     )

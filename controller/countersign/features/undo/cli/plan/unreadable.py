@@ -28,9 +28,9 @@ def skip_dependents_of_failed_reads(steps: Sequence[UndoStep]) -> list[UndoStep]
     # 1. Helm releases. Any object that changed after an upgrade began may be part of it.
     by_release = {step.release: step.place for step in unread if step.revision}
     for revision in select_reverted_upgrades(steps):
-        began = revision.changes[0].entry.at
+        upgrade_start = revision.changes[0].entry.at
         for step in unread:
-            if step.changes[-1].entry.at >= began:
+            if step.changes[-1].entry.at >= upgrade_start:
                 by_release[revision.release] = step.place
     # 2. Workloads
     workloads = {step.place.namespace: step.place for step in unread if step.place.group == "apps"}

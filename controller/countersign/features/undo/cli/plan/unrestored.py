@@ -32,7 +32,7 @@ def find_unrestored_copies(
     for change in changes:
         by_uid.setdefault(change.entry.uid, []).append(change)
     unrestored = []
-    restored: JsonObject = {}
+    restored_copy: JsonObject = {}
     for object_changes in reversed(by_uid.values()):  # The newest object comes first.
         first = object_changes[0]
         deletion = object_changes[-1]
@@ -43,10 +43,10 @@ def find_unrestored_copies(
         is_only_creation_undone = first.undone and not deletion.undone
         if first.entry.operation == CREATE and not is_only_creation_undone:
             loses_nothing = _held_no_work_of_others(object_changes, created=created)
-        elif restored:  # A newer copy is restored, so this one matters only if it differs.
-            loses_nothing = not compare_with_recreated(deletion.entry.place, copy, restored)
+        elif restored_copy:  # A newer copy is restored, so this one matters only if it differs.
+            loses_nothing = not compare_with_recreated(deletion.entry.place, copy, restored_copy)
         else:  # The step restores this copy: the newest of an object that need not stay deleted.
-            restored = copy
+            restored_copy = copy
             loses_nothing = True
         if not (loses_nothing or deletion.undone) and _is_restorable_by_name(deletion):
             unrestored.append(deletion)

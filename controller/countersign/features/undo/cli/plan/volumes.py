@@ -63,11 +63,11 @@ def find_retaining_record(
     if not by_claim_uid:
         return None
     # Several PVCs of this name may have had the volume in turn. Only the latest counts.
-    newest = next(iter(by_claim_uid.values()))
-    for record in newest:
+    candidates = next(iter(by_claim_uid.values()))
+    for record in candidates:
         if any(record.includes(deletion.entry) for deletion in claim.deletions):
             return record
-    return newest[0]
+    return candidates[0]
 
 
 def needs_old_volume(step: UndoStep) -> bool:
@@ -97,12 +97,11 @@ def plan_binding(
         return step.skip(NoteReason.VOLUME_NOT_RETAINED.of(volume))
     if step.writes:
         return step
-    # A live PVC that differs from the deleted one needs `--replace` in two cases: if it has its own
-    # volume, or if only the setting `retainVolumes: Always` has kept the old volume (RELEASED).
-    # Nobody has reviewed such a deletion, and anybody may have created the PVC that would get the
-    # data.
-    is_taken = get_volume_name(step.live) or record.kind is RecordKind.RELEASED
-    if step.action is UndoAction.DIFFERS and is_taken:
+    live_has_volume = bool(get_volume_name(step.live))
+    # RELEASED means that the setting `retainVolumes: Always` kept the volume, without any approval.
+    # Anybody may have created the live PVC, so it gets such a volume's data only with `--replace`.
+    is_unreviewed = record.kind is RecordKind.RELEASED
+    if step.action is UndoAction.DIFFERS and (live_has_volume or is_unreviewed):
         return step.skip(NoteReason.CLAIM_TAKEN.of(volume, format_time(record.until)))
     return step._replace(action=UndoAction.BIND, obstacles=())
 
@@ -200,16 +199,16 @@ def find_claims_lost_by_replacing(
     `group` has the steps that `--replace` deletes together (`list_replaced_with_claims`). The PVCs
     among them are safe, because their volumes are retained first.
     """
-    retained = [get_uid(step.live) for step in group if step.is_claim]
+    retained_uids = [get_uid(step.live) for step in group if step.is_claim]
     for step in group:
         if step.is_claim:
             continue
-        owners = find_owners_of_claims(cluster, step.place.namespace, ignored=retained)
+        owners = find_owners_of_claims(cluster, step.place.namespace, ignored=retained_uids)
         if owners is None:
             return DangerToClaims(step, NoteReason.MAY_OWN_CLAIMS.of())
         if not (deletes_its_claims(step.live) or get_uid(step.live) in owners):
             continue
-        if lost := _name_unretained_claims(cluster, step, retained):
+        if lost := _name_unretained_claims(cluster, step, retained_uids):
             return DangerToClaims(step, NoteReason.LOSES_CLAIMS.of(lost))
         if get_uid(step.live) in owners:  # The workload owns PVCs through other objects.
             return DangerToClaims(step, NoteReason.OWNS_CLAIMS.of())
