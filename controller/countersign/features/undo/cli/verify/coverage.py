@@ -3,6 +3,7 @@
 If the webhook crashes while a namespace is being deleted, some objects get no entry, and yet the
 plan looks complete. So this module compares the gaps (history/coverage.py) with the selection's
 *windows*: where and when a deletion would belong to it. A gap in such a window is a failure.
+`Coverage` is the stored evidence of when the webhook was recording.
 """
 
 import time
@@ -43,10 +44,10 @@ from countersign.features.undo.history.entry import DELETE, HistoryEntry
 from countersign.features.undo.history.kinds import is_custom_resource_group
 
 # A window ends this long after a cascade's last entry, since its last objects may be the missing
-# ones. The namespace controller retries this often.
+# ones. The namespace controller may pause this long before it tries them again.
 _LONGEST_PAUSE: Final = timedelta(minutes=1)
 _POLL_INTERVAL: Final = 0.5  # seconds
-_POLLS: Final = 24  # enough for two renewals
+_POLLS: Final = 24  # long enough for each webhook replica to report twice that it works
 
 
 class MissedDeletions(NamedTuple):
@@ -61,7 +62,7 @@ class _Window(NamedTuple):
     namespace: str
     period: Period
     margin: timedelta = timedelta()
-    """How far the period extends on both sides, for a gap that concerns only this namespace."""
+    """A copy that could not be written in this very namespace counts this long before and after."""
 
     def includes(self, gap: Gap) -> bool:
         start, end = self.period
@@ -75,7 +76,7 @@ def find_missed_deletions(
 ) -> MissedDeletions:
     """Returns a failure for each gap in the selection's windows, and warnings of other gaps."""
     selected = [change.entry for change in plan.changes if change.selected]
-    if history_filter.is_for_all_time:
+    if history_filter.is_for_all_time:  # The user gave neither a name nor `--since`.
         windows = list(_list_windows_of_unfinished_steps(plan))
     else:
         windows = list(_list_windows(history_filter, selection, selected))
@@ -95,9 +96,11 @@ def find_missed_deletions(
         )
         findings = [failure] if _select_recorded(context, plan, windows) else []
         return MissedDeletions(findings, has_evidence=False)
-    if not (coverage.served or coverage.gaps):
+    if not (coverage.served or coverage.gaps):  # No evidence has been stored.
         return MissedDeletions([], has_evidence=False)
-    if not history_filter.is_for_all_time:  # An agent's changes are recorded without `Always`.
+    # A gap matters only where something is recorded. Most deletions need `recordDeletions: Always`
+    # for that, but a filter for all time selects agents' changes, which do not.
+    if not history_filter.is_for_all_time:
         windows = _select_recorded(context, plan, windows)
 
     sentences = describe_gaps(_wait_for_gaps(context, coverage, windows))
@@ -111,6 +114,8 @@ def find_missed_deletions(
 
     periods = [window.period for window in windows]
     periods += [Period(entry.at, entry.at) for entry in copies]
+    # For a while after an approved deletion, `always` entries are written even without `Always`
+    # (history/operator_scope.py). Such entries do not show that every deletion was recorded.
     is_beside_approval = any(entry.is_beside_approval for entry in copies)
     has_evidence = all(map(coverage.is_known, periods)) and not is_beside_approval
     return MissedDeletions(findings, has_evidence)
@@ -143,14 +148,16 @@ def _list_windows(
         yield _Window(
             history_filter.namespace or ANY_NAMESPACE, Period(history_filter.since, FOREVER)
         )
-    # A namespace that was approved as restorable needs no window: its deletion waits until the
-    # copies are stored, and its inventory shows which are missing.
+    # A namespace needs no window if its reviewers were promised that it can be restored. Its
+    # deletion waits for the copies, and a saved list of its objects shows which are missing.
     promised_uids = set()
     for record in selection.records:
         if record.is_namespace and record.scope and record.scope.promised:
             promised_uids.add(record.target_uid)
         is_named = record.target.namespace in history_filter.names
         if selection.kind is SelectionKind.DISKS and is_named:
+            # The user named a namespace, and only its disks were found. `approved` is when a PVC
+            # was gone, which can be long after the namespace's other objects were deleted.
             period = Period(record.approved - LONGEST_RELEASE, record.approved)
             yield _Window(record.target.namespace, period)
     for entry in {*selected, *selection.causes}:
@@ -158,13 +165,14 @@ def _list_windows(
             continue
         parts = selection.cascades.expand([entry])
         if entry.place.is_namespace:
-            # A tool may have deleted its contents first, one by one.
+            # A tool may have deleted the namespace's contents first, one by one.
             parts += [cause for cause in selection.causes if cause.namespace_uid == entry.uid]
-        # A lone deletion needs no window, but a custom resource's dependents may all be missing.
+        # A deletion without recorded effects needs no window. A custom resource still gets one,
+        # because the entries of all its dependents may be missing.
         elif len(parts) == 1 and not is_custom_resource_group(entry.place.group):
             continue
         times = [part.at for part in parts]
-        # `at` is by a node's clock. The gaps are by the API server's, and so is `created`.
+        # `at` is by a node's clock, and gaps by the API server's. So add when it stored each entry.
         stored_entries = [selection.history.stored.get(part.name) for part in parts]
         times += [stored.created for stored in stored_entries if stored and stored.created]
         window = _build_window(entry, min(times), max(times) + _LONGEST_PAUSE)
@@ -172,8 +180,10 @@ def _list_windows(
 
 
 def _list_windows_of_unfinished_steps(plan: Plan) -> Iterator[_Window]:
+    """Yields the minutes around each change that is left to undo."""
     for step in plan.steps:
-        # A new object that stays is never undone, so a gap near it would fail every later run.
+        # A step that just keeps an agent's new object is in every later plan too. If it had a
+        # window, one gap would fail all those runs.
         if step.writes or step.obstacles:
             for change in step.changes:
                 entry = change.entry
@@ -181,7 +191,11 @@ def _list_windows_of_unfinished_steps(plan: Plan) -> Iterator[_Window]:
 
 
 def _list_windows_for_warnings(history_filter: HistoryFilter, plan: Plan) -> Iterator[_Window]:
-    """Yields the time since each named deletion, or all time without names and `--since`."""
+    """Yields the windows in which a gap is only a warning.
+
+    With names, they begin at each restored object's deletion, since a newer version may have been
+    deleted in a later gap. With neither names nor `--since`, there is one window for all time.
+    """
     if history_filter.is_for_all_time:
         yield _Window(history_filter.namespace or ANY_NAMESPACE, Period(BEGINNING, FOREVER))
     for step in plan.steps:
@@ -208,21 +222,22 @@ def _select_recorded(context: Context, plan: Plan, windows: Sequence[_Window]) -
 def _wait_for_gaps(context: Context, first: Coverage, windows: Sequence[_Window]) -> list[Gap]:
     """Returns the gaps in the windows, after waiting for recently silent webhook replicas.
 
-    Each replica keeps renewing its statement that it works. It may have crashed since the last
-    renewal, and only the next one disproves that.
+    Each replica reports every few seconds that it works. It may have crashed since its last report,
+    so `infer_gaps` counts that time as a gap, until the replica reports again.
     """
     is_relevant = partial(_is_within, windows)
     coverage = first
     for _ in range(_POLLS):
         inferred = filter(is_relevant, coverage.infer_gaps(first.renewed))
         if all(gap.start < first.renewed - LONGEST_SILENCE for gap in inferred):
-            break
+            break  # Any replica that is still silent has been so for too long to wait for it.
         context.terminal.set_progress("Checking that the webhook was recording ...")
         time.sleep(_POLL_INTERVAL)
         with suppress(KubectlError):  # The silence then counts as a gap.
             coverage = read_coverage(context)
     gaps = [*coverage.gaps, *coverage.infer_gaps(first.renewed)]
+    # If a replica has reported copies that it had not stored yet, the plan may lack them.
     for start, end in (*first.replicas.values(), *coverage.replicas.values()):
-        if start < end:  # The plan may lack these copies.
+        if start < end:
             gaps.append(Gap(start, end, "copies were still being written, so run undo again"))
     return list(filter(is_relevant, gaps))

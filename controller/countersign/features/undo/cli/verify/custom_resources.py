@@ -34,8 +34,8 @@ def find_data_left_to_controllers(
 ) -> Iterator[UndoFinding]:
     """Yields findings for the deleted custom resources whose controllers may have erased data.
 
-    An object with a finalizer is a failure if the user named it or reviewers approved its deletion,
-    and none of its workloads or disks returns. Otherwise it gets at most a warning.
+    A custom resource with a finalizer is a failure if the user wants it back (`_is_target`), and
+    none of its workloads or disks returns. Otherwise it gets at most a warning.
     """
     returning = list(filter(_is_restored, plan.steps))
     owners = _find_owners_of_workloads_and_disks(returning, context.records)
@@ -50,6 +50,7 @@ def find_data_left_to_controllers(
         if _is_restored(step):
             names_by_failure[is_failure].append(name)
         elif is_failure and NoteReason.WOULD_RUN_AGAIN in step.note_reasons:
+            # For example, `undo` does not recreate a Velero Backup, which would run again.
             yield UndoFinding(
                 subject=name,
                 reason=FindingReason.DATA_LOST,
@@ -106,7 +107,10 @@ def _get_kind(step: UndoStep) -> GroupResource:
 
 
 def _may_manage_disks(step: UndoStep, owners: set[str]) -> bool:
-    """Whether the object may have an operator, and owns data by its kind or is among `owners`."""
+    """Whether the object is a custom resource whose operator may have emptied a disk.
+
+    Its kind must be known to hold data, or it must be one of the `owners` of workloads and PVCs.
+    """
     kind = _get_kind(step)
     if not may_have_operator(kind) or kind in GITOPS_KINDS:
         return False

@@ -2,8 +2,8 @@
 
 Deleting a Kustomization or an Application can delete all that it had deployed. This check runs
 before the plan is applied, since the restored object soon deploys everything again, with empty
-disks. A tenant may have written its *inventory*, the list of deployed objects in its status. So
-what is missing is only reported, and never joins the plan. The functions raise KubectlError.
+disks. Its status lists the deployed objects. A tenant may have forged that *inventory*, so what is
+missing is only reported, and never joins the plan. The functions raise KubectlError.
 """
 
 from collections import defaultdict
@@ -87,17 +87,18 @@ def _compare_release(
     """Yields a finding if a deleted Flux HelmRelease's release is gone, and is not in the plan."""
     spec = get_mapping(helm_release, "spec")
     target = get_string(spec, "targetNamespace")
+    # Flux's default name is TARGET-NAME, or only NAME if there is no target namespace.
     name = get_string(spec, "releaseName") or f"{target}-{deletion.place.name}".removeprefix("-")
     storage = get_string(spec, "storageNamespace") or deletion.place.namespace
     release = f"{storage}/{name}"
     if any(step.revision and step.release == release for step in plan.steps):
-        return  # needs.py checks all that the manifest of the plan's revision lists.
+        return  # The plan has a Helm revision of the release, so needs.py checks its objects.
     namespaces = list(filter(_is_namespace_name, (storage, target)))
     history = context.reader.widen(plan.history, build_scope(namespaces))
     nearby = _list_deletions_near(history, namespaces, deletion.at)
     prefix = f"sh.helm.release.v1.{name}.v"
     deleted_revisions = [entry for entry in nearby if entry.place.name.startswith(prefix)]
-    if deleted_revisions:
+    if deleted_revisions:  # The release was uninstalled, but an earlier run may have restored it.
         is_present = all(entry.name in history.undone for entry in deleted_revisions)
     else:  # A revision from before the deletion shows that Flux did not uninstall the release.
         live_revisions = read_latest_revisions(context.cluster, release)
@@ -221,6 +222,7 @@ def _select_lost(
         if is_deleted(state):
             lost.append(place)
         elif isinstance(state, Present) and place.qualified_resource in (CLAIMS, "namespaces"):
+            # A new PVC may be bound to the old disk, so a bound PVC is judged by its volume.
             holder = volumes.get(get_volume_name(state.document), state.document)
             if not (place.key in restored or _existed_at(holder, deleted_at)):
                 lost.append(place)
@@ -249,7 +251,7 @@ def _advise(copies: Sequence[HistoryEntry], cause: HistoryEntry) -> str:
             by_namespace[entry.place.effective_namespace].append(entry)
     commands = []
     for namespace, entries in sorted(by_namespace.items(), reverse=True):
-        arguments = [entry.name for entry in entries]
+        arguments = [entry.name for entry in entries]  # for cluster-scoped objects
         if namespace:
             since = render_time(min(entry.at for entry in entries))
             arguments = ["-n", namespace, "--all-deletions", "--since", since]

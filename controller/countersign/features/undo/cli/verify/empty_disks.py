@@ -92,10 +92,11 @@ def _list_used_claims(step: UndoStep) -> Iterator[_UsedClaim]:
     deleted = get_mapping(deletion.body, "object")
     try:
         ordinals = list_ordinals(deleted)[:_MAX_REPLICAS]
-        # Kubernetes deletes a namespace's pods first, so the status then counts none.
+        # Only the pods that existed count, and the status has their number. But when a namespace
+        # is deleted, its pods go first, so the status counts none.
         if not (deletion.entry.terminating or deletion.entry.username == _NAMESPACE_CONTROLLER):
             ordinals = ordinals[: get_mapping(deleted, "status").get("replicas", 0)]
-    except TypeError:  # The API server stores no such StatefulSet, so it will not restore it.
+    except TypeError:  # A count is not a number, so the API server will refuse this copy anyway.
         return
     for template in get_list(deleted, "spec", "volumeClaimTemplates"):
         for ordinal in ordinals:
@@ -110,7 +111,8 @@ def _is_empty_successor(
 ) -> bool:
     """Whether the live PVC was created after the deletion, and nothing has given it data.
 
-    A second run of `undo` finds such a PVC, and must exit with the same status as the first.
+    After a first run of `undo`, the restored StatefulSet creates such a PVC. A second run must
+    still report the loss.
     """
     created = parse_optional_time(get_string(live, "metadata", "creationTimestamp"))
     if created is None or created <= claim.deletion.at:
@@ -121,7 +123,7 @@ def _is_empty_successor(
     volume = get_volume_name(live)
     if volume and not get_string(live, "metadata", "annotations", _BOUND_BY_CONTROLLER):
         return False  # Its creator has chosen the volume, as `undo` does.
-    # The operator may have reserved the volume of an earlier PVC for this name.
+    # The PVC also has data if it got the retained volume of an earlier PVC of the same name.
     for record in records:
         for listed in record.volumes:
             is_reserved = listed.name == volume and listed.claim == claim.place.namespaced_name

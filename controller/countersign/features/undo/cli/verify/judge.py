@@ -177,7 +177,6 @@ def judge(
 def judge_readiness(
     context: Context, verdict: UndoVerdict, results: Sequence[StepResult], timeout: timedelta
 ) -> UndoVerdict:
-    """Waits for the workloads, and adds a finding for each that is not ready in time."""
     awaited, unready = wait_for_readiness(context, results, timeout)
     return verdict._replace(findings=[*verdict.findings, *unready], awaited=awaited)
 
@@ -188,6 +187,7 @@ def _list_limits(
     """Yields notes on what this kind of selection can never restore, such as pods."""
     is_anything_back = any(result.is_done for result in results)
     has_copies = any(change.selected and change.entry.always for change in plan.changes)
+    # With evidence of when the webhook was recording, coverage.py names the actual gaps instead.
     if is_anything_back and has_copies and not selection.has_evidence:
         yield UndoFinding(
             reason=FindingReason.ONLY_RECORDED,

@@ -80,8 +80,8 @@ def explain_unknown_needs(unmet: UnmetNeeds) -> list[UndoFinding]:
 def _explain_releases(plan: Plan, needs: Sequence[Need]) -> Iterator[UndoFinding]:
     """Yields findings for the absent objects that Helm releases list.
 
-    The remedy is no Helm command: Helm would act on a revision that a tenant can write, with the
-    permissions of whoever runs the command.
+    The remedy never offers a Helm command: Helm would act on a revision that a tenant can write,
+    with the permissions of whoever runs the command.
     """
     by_release: defaultdict[str, list[Need]] = defaultdict(list)
     for need in needs:
@@ -127,7 +127,8 @@ def _explain_objects(context: Context, plan: Plan, needs: Sequence[Need]) -> Ite
         relation = _RELATIONS[first.relation].format(format_truncated_list(names, _MAX_LISTED))
         is_required = any(need.is_required for need in object_needs)
         remedy = remedies[first]
-        # An ownerReference or a CRD's object proves that it existed. A pod template does not.
+        # An owner or a CRD must have existed. But a pod template, for example, can name a Secret
+        # that never did. Without a copy, `undo` then cannot say that anything was lost.
         if remedy == _FROM_MANIFESTS and all(need.relation in _UNPROVEN for need in object_needs):
             remedy = _CANNOT_TELL
             if _is_known_not_to_have_existed(plan, place):
@@ -146,18 +147,19 @@ def _explain_objects(context: Context, plan: Plan, needs: Sequence[Need]) -> Ite
 def _is_known_not_to_have_existed(plan: Plan, place: ObjectLocation) -> bool:
     """Whether the history would have an entry for the object if it had existed, and has none.
 
-    If a namespace's deletion was approved, each object in it is deleted only once it is recorded.
+    That is known only for a `fully_recorded` namespace: its deletion was approved, so each object
+    in it was recorded before it was deleted.
     """
     entries = plan.history.list_entries(build_scope([place.effective_namespace]))
     if any(entry.place.key == place.key for entry in entries):
         return False
-    # The API server deletes a Service's Endpoints without admission.
+    # The API server deletes a Service's Endpoints without admission, so they get no entry.
     return place.namespace in plan.fully_recorded and place.resource != "endpoints"
 
 
 def _find_remedies(context: Context, plan: Plan, needs: Sequence[Need]) -> dict[Need, str]:
     """Returns for each need the advice on how to get its object."""
-    # The history was searched only for what was absent while planning. The rest needs another run.
+    # Planning looked for copies of what was absent then. What has gone since needs another run.
     remedies = dict.fromkeys(needs, _LOOK_AGAIN)
     searched = {place.key for place in plan.searched}
     covered = [need for need in needs if need.place.key in searched and not plan.history.denial]
@@ -190,7 +192,7 @@ def _explain_failed_reads(unmet: UnmetNeeds) -> Iterator[UndoFinding]:
 def _explain_unchecked(unmet: UnmetNeeds) -> Iterator[UndoFinding]:
     """Yields warnings of the needs that RBAC hides, and of Helm releases that were not checked."""
     denied = [need for need, failure in unmet.unreadable.items() if failure.is_denied]
-    # Most people may not read a ClusterRole, and most bindings name a built-in one.
+    # Roles get no warning: most bindings name a built-in ClusterRole, which few people may read.
     needs = [need for need in denied if need.relation is not Relation.ROLE]
     if unreadable := sorted({need.place.display_name for need in needs}):
         names = format_truncated_list(unreadable, _MAX_LISTED)

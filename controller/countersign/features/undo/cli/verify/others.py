@@ -63,7 +63,7 @@ def find_other_deletions(
         yield _build_hint(subject="", description="", remedy=selection.advice)
     others = _select_absent(context, plan, _list_deleted_nearby(context, plan))
     if selection.kind is SelectionKind.DELETION:
-        record = selection.records[0]
+        record = selection.records[0]  # the one deletion that the user has named
         if objects := _list_other_losses(context, plan, record):
             names = format_truncated_list(objects, _MAX_LISTED)
             description = (
@@ -84,10 +84,10 @@ def find_other_deletions(
 
 
 def excuse_objects_gone_again(history_filter: HistoryFilter, plan: Plan) -> ExcusedPlan:
-    """Replaces with a warning the steps of objects that were deleted again after an earlier undo.
+    """Drops the steps of objects that were deleted again after an earlier undo, and warns of them.
 
-    This applies only to a filter without names or `--since`, which also selects earlier accidents.
-    What was restored after those may have been deleted on purpose since.
+    This applies only without names or `--since`. `undo --by AGENT` also selects old accidents, and
+    must not fail because an object that was restored then has since been deleted on purpose.
     """
     reason = NoteReason.GONE_AGAIN
     gone = {}
@@ -100,7 +100,7 @@ def excuse_objects_gone_again(history_filter: HistoryFilter, plan: Plan) -> Excu
     names = format_truncated_list(sorted(map(plan.names.describe, gone)), _MAX_LISTED)
     entry_names: list[str] = []
     for note in gone.values():
-        entry_names += note.details[0]
+        entry_names += note.details[0]  # names the object's latest copy
     remedy = f"{reason.remedy} {format_command('undo', *entry_names)}"
     description = f"Warning: what was deleted again after an earlier undo stays deleted: {names}."
     steps = [step for step in plan.steps if step.place not in gone]
@@ -113,7 +113,7 @@ def _build_hint(subject: str, description: str, remedy: str) -> UndoFinding:
 
 
 def _offer_deletions_by_others(context: Context, plan: Plan) -> Iterator[UndoFinding]:
-    """Yields a finding for each object of `plan.left_deleted` that is still absent."""
+    """Yields a hint for each absent cluster-scoped object that another person has deleted."""
     absent = _select_absent(context, plan, list(plan.left_deleted.values()))
     for place, deletion in sorted(plan.left_deleted.items()):
         if deletion in absent:
@@ -132,8 +132,8 @@ def _list_cluster_deletions(context: Context, plan: Plan) -> list[HistoryEntry]:
     Only two deleters count: a user who also deleted one of the plan's objects, and the unknown
     user, who is recorded for the kinds that admission never sees.
     """
-    if not plan.history.covers_namespace(CLUSTER_SCOPE):  # The plan restores no deleted object.
-        return []
+    if not plan.history.covers_namespace(CLUSTER_SCOPE):
+        return []  # The cluster-scoped entries were not read, as the plan restores no deletion.
     deletions = [step.deletions[-1].entry for step in plan.steps if step.deletions]
     users = {UNKNOWN_USER, *(entry.username for entry in deletions if not entry.is_by_kubernetes)}
     planned = {step.place for step in plan.steps}.union(plan.left_deleted)
@@ -146,14 +146,13 @@ def _list_cluster_deletions(context: Context, plan: Plan) -> list[HistoryEntry]:
 
 
 def _offer_cluster_deletions(entries: Sequence[HistoryEntry]) -> UndoFinding:
-    """Returns a hint that names deleted cluster-scoped objects, and says how to restore them."""
     objects = sorted(entry.place.display_name for entry in entries)
     names = format_truncated_list(objects, _MAX_LISTED)
     description = (
         "In the same minutes, these cluster-scoped objects were deleted too, "
         f"and are absent or terminating: {names}."
     )
-    # More than a few are an accident of their own, whose command `undo` without arguments prints.
+    # Many such deletions are an accident of their own, which `undo` without arguments lists.
     remedy = f"To see the commands that restore them, run: {format_command('undo')}"
     if len(entries) <= _MAX_LISTED:
         command = format_command("undo", *(entry.name for entry in entries))
@@ -162,7 +161,6 @@ def _offer_cluster_deletions(entries: Sequence[HistoryEntry]) -> UndoFinding:
 
 
 def _offer_deletions(entries: Sequence[HistoryEntry]) -> UndoFinding:
-    """Returns a finding that names one namespace's deleted objects, with their `undo` command."""
     objects = sorted({entry.place.display_name for entry in entries})
     names = format_truncated_list(objects, _MAX_LISTED)
     users = format_truncated_list(sorted({entry.username for entry in entries}), _MAX_LISTED)
@@ -174,10 +172,10 @@ def _offer_deletions(entries: Sequence[HistoryEntry]) -> UndoFinding:
 
 
 def _list_deleted_nearby(context: Context, plan: Plan) -> list[HistoryEntry]:
-    """Returns the deletions without a step that are near one with a step in the same namespace."""
+    """Returns what else was deleted in each of the plan's namespaces in the same minutes."""
     times: defaultdict[str, list[datetime]] = defaultdict(list)
     for step in plan.steps:
-        if step.wanted or step.live:
+        if step.wanted or step.live:  # Leave out objects that are absent, and meant to stay so.
             times[step.place.effective_namespace] += [change.entry.at for change in step.deletions]
     for namespace_times in times.values():
         namespace_times.sort()
@@ -206,9 +204,10 @@ def _may_be_meant(context: Context, entry: HistoryEntry) -> bool:
 def _select_absent(
     context: Context, plan: Plan, entries: Sequence[HistoryEntry]
 ) -> list[HistoryEntry]:
-    """Returns the deletions whose objects are gone or terminating, except tools' cleanups."""
+    """Returns the deletions whose objects are gone or terminating."""
     live = try_reading_live_objects(context.cluster, (entry.place for entry in entries))
     absent = [entry for entry in entries if is_deleted(live[entry.place])]
+    # Tools delete their finished hooks and temporary objects on purpose.
     cleanups = find_cleanups(context.reader, plan.history, absent)
     return [entry for entry in absent if entry not in cleanups]
 
@@ -216,13 +215,14 @@ def _select_absent(
 def _list_other_losses(context: Context, plan: Plan, record: DeletionRecord) -> list[str]:
     """Names the other absent objects that the record's requester has deleted in its namespace."""
     namespace = record.target.namespace
-    if not (namespace and record.scope):
+    if not (namespace and record.scope):  # Only an approved deletion has a `scope`.
         return []
     evidence = plan.history.list_ordinary_entries(build_scope([namespace]))
     by_requester = list(filter(HistoryFilter(by=record.requester).matches_entry, evidence))
     deleted = {entry.place for entry in by_requester if entry.operation == DELETE}
     deleted -= {step.place for step in plan.steps}
     entries = [entry for entry in by_requester if entry.place in deleted]
+    # Plan an undo of the requester's changes to these objects, to see which it would restore.
     changes = context.reader.load_changes(plan.history, entries, evidence)
     live = try_reading_live_objects(context.cluster, (change.entry.place for change in changes))
     steps = plan_undo(changes, live)

@@ -44,7 +44,7 @@ _WHY_NOT_COPIED: Final = {
 
 
 def find_lost_objects_of_definitions(plan: Plan) -> Iterator[UndoFinding]:
-    """Yields findings for the deleted CRDs of whose objects the history lacks some or all.
+    """Yields findings for the deleted CRDs whose objects do not all have copies.
 
     Kubernetes deletes a CRD's objects without admission. So they have copies only if the webhook
     could list them when the CRD was deleted (history/crd_objects.py).
@@ -62,9 +62,9 @@ def find_lost_objects_of_definitions(plan: Plan) -> Iterator[UndoFinding]:
         name = deletion.place.name
         if deletion.place in terminating:
             continue  # Its objects may still exist (stuck.py).
-        if deletion.object_count is None:
+        if deletion.object_count is None:  # Its objects were not listed.
             uncopied[deletion.objects_lost].append(name)
-        elif deletion.objects_lost:
+        elif deletion.objects_lost:  # The listing broke off, and this field says why.
             uncopied[deletion.objects_lost].append(f"{name} (except {copies[deletion.uid]} copied)")
         elif copies[deletion.uid] < deletion.object_count:
             yield UndoFinding(
@@ -96,7 +96,7 @@ def find_lost_objects_of_definitions(plan: Plan) -> Iterator[UndoFinding]:
 
 def _choose_best_listing(plan: Plan, deletion: HistoryEntry) -> HistoryEntry:
     """Returns the entry of a CRD's deletion, preferring one that has listed all its objects."""
-    # A person's deletion can be recorded twice, each time with a listing and a timeout of its own.
+    # A person's deletion can have two entries. Each has its own listing, which may time out.
     if deletion.objects_lost:
         for stored in plan.history.stored.values():
             is_complete = stored.entry.object_count is not None and not stored.entry.objects_lost
@@ -106,11 +106,12 @@ def _choose_best_listing(plan: Plan, deletion: HistoryEntry) -> HistoryEntry:
 
 
 def _count_copies(plan: Plan, definitions: Sequence[HistoryEntry]) -> Counter[str]:
-    """Counts the objects copied at each deletion (not at earlier attempts), by their CRD's UID."""
+    """Returns, by each CRD's UID, how many objects were copied when it was deleted."""
     times = {deletion.uid: deletion.at for deletion in definitions}
     counts: Counter[str] = Counter()
     for stored in plan.history.stored.values():
         for uid in times.keys() & stored.entry.owners:
+            # A copy with another time is from an earlier attempt to delete the CRD.
             if stored.entry.is_cluster_copy and stored.entry.at == times[uid]:
                 counts[uid] += 1
     return counts
@@ -119,7 +120,7 @@ def _count_copies(plan: Plan, definitions: Sequence[HistoryEntry]) -> Counter[st
 def find_absent_services(
     context: Context, plan: Plan, steps: Sequence[UndoStep]
 ) -> Iterator[UndoFinding]:
-    """Yields a failure for each absent Service that a skipped webhook needs, if it has no step."""
+    """Yields a failure for each absent Service that a skipped webhook needs, and the plan lacks."""
     services = set()
     for step in steps:
         for note in step.obstacles:
@@ -132,6 +133,7 @@ def find_absent_services(
         remedy = "The history has no copy, so create it from your own manifests."
         if of_service := [entry for entry in deletions if entry.place == service]:
             latest = max(of_service, key=lambda entry: entry.at)
+            # If the Service's namespace was deleted too, advise restoring the whole namespace.
             of_namespace = (entry for entry in deletions if entry.uid == latest.namespace_uid)
             name = max(of_namespace, key=lambda entry: entry.at, default=latest).name
             remedy = f"To restore it, run: {format_command('undo', name)}"

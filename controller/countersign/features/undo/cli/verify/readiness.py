@@ -107,7 +107,8 @@ def _find_needed_workloads(
 ) -> list[ObjectLocation]:
     """Returns the existing workloads that own the steps' objects, or are in their Helm releases.
 
-    A plan has them only while they are absent, so a repeated command would not wait for them.
+    Such a workload joins the plan only while it is absent. Once a first run has restored it, a
+    second run has no step for it, and must still wait for it.
     """
     kinds = ServedKinds(cluster)
     needed = set()
@@ -125,7 +126,6 @@ def _find_needed_workloads(
 
 
 def _find_suspended_jobs(steps: Sequence[UndoStep]) -> Iterator[UndoFinding]:
-    """Yields a finding that names the restored Jobs, which are suspended so as not to run again."""
     names = []
     for step in steps:
         if step.place.qualified_resource != "jobs.batch" or not step.deletions:

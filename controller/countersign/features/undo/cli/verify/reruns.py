@@ -37,12 +37,15 @@ def format_rerun(
     if rerun is Rerun.EXCEPT:
         excepted += names
     if rerun is Rerun.REPLACE and not options.replace:
+        # `--replace` applies to all that is selected. So limit it to the reported conflicts:
+        # select only those if possible, and otherwise exclude the other objects with `--except`.
         spared = _list_spared(plan, verdict)
         conflicts = _name_conflicts(context.records, plan, verdict, spared)
         if conflicts and not (history_filter.names or excepted):
             words = conflicts  # A filter would also select the conflicts that arise from now on.
         else:
             excepted += [plan.names.describe(step.place) for step in spared]
+    # The user's own `--replace` is repeated only while steps are left to apply.
     is_unfinished = options.dry_run or bool(verdict.select(FindingReason.NOT_UNDONE))
     flags = {
         "--created": options.created,
@@ -77,7 +80,7 @@ def _format_since(since: datetime, plan: Plan) -> str:
     """Returns `--since` as a timestamp, because a duration would select less as time passes."""
     second = since.replace(microsecond=0)
     if any(second <= stored.entry.at < since for stored in plan.history.stored.values()):
-        return render_time_microseconds(since)  # The whole second could select more entries.
+        return render_time_microseconds(since)  # Rounding down could select more entries.
     return render_time(second)
 
 
@@ -86,31 +89,33 @@ def _name_conflicts(
 ) -> list[str]:
     """Returns the entry names of the deletions for whose objects `--replace` is advised.
 
-    The list is empty if the names might not select just these objects. A PVC is replaced together
-    with its workloads. An approved deletion, an update by Helm and an owner each select more.
+    The list is empty if `undo NAME...` might not select exactly the right objects.
     """
     places = {finding.place for finding in verdict.failures if finding.rerun is Rerun.REPLACE}
     conflicts = [step for step in plan.steps if step.place in places]
     names = []
     for step in conflicts:
         if step.is_claim:
-            return []
+            return []  # A PVC must be replaced together with its workloads.
         for change in step.changes:
             entry = change.entry
+            # An update's name may select a whole Helm upgrade, and a deletion's name everything
+            # that was deleted under the same approval.
             if entry.operation != DELETE or any(record.includes(entry) for record in records):
                 return []
             names.append(entry.name)
     for step in spared:
         if any(change.entry.owners for change in step.changes):
-            return []
+            return []  # A conflict may be this object's owner, whose name would select it too.
     return names
 
 
 def _list_spared(plan: Plan, verdict: UndoVerdict) -> Sequence[UndoStep]:
     """Returns the steps that a rerun with `--replace` must leave out.
 
-    The flag would change them, although no finding advises that. Besides replacing objects, it puts
-    an old Helm release beside its new installation, and implies `--into-existing`.
+    The flag would write their objects, although no finding advises that. It does three things: it
+    replaces newer objects, it restores an old Helm release that has since been REINSTALLED, and it
+    implies `--into-existing`.
     """
     advised = {finding.place: finding.rerun for finding in verdict.failures}
     spared = []

@@ -49,12 +49,13 @@ def find_stale_pods(cluster: KubectlClient, results: Sequence[StepResult]) -> li
 def _find_workloads_to_restart(
     cluster: KubectlClient, results: Sequence[StepResult]
 ) -> list[ObjectLocation]:
-    """Returns the running workloads that use restored values, and whose pods are not replaced."""
+    """Returns the running workloads that use restored values, and get no new pods from `undo`."""
     applied = [result.planned for result in results if not result.has_failed]
     written = [step for step in applied if step.writes]
     restored = {step.place for step in written if _changes_values(step)}
     restarted = {step.place for step in written if _starts_new_pods(step)}
     namespaces = {place.namespace for place in restored}
+    # A namespace that this run has created again has no old pods, so it need not be searched.
     namespaces -= {place.name for place in restarted if place.resource == "namespaces"}
     consumers = []
 
@@ -82,6 +83,7 @@ def _changes_values(step: UndoStep) -> bool:
 
 
 def _starts_new_pods(step: UndoStep) -> bool:
+    """Whether the step creates its object again (of any kind), or changes its pod template."""
     old_template = get_mapping(step.wanted, "spec", "template")
     live_template = get_mapping(step.live, "spec", "template")
     return step.action is UndoAction.RESTORE or old_template != live_template

@@ -23,7 +23,6 @@ _SECONDS_FOR_CONTROLLERS: Final = 5
 
 
 def read_after_pause(context: Context, secrets: Collection[ObjectLocation]) -> LiveObjects:
-    """Returns the Secrets as they are once their controllers have had time to react."""
     if not secrets:
         return {}
     context.terminal.set_progress("Checking that the restored Secrets stay as they are ...")

@@ -70,7 +70,8 @@ def verify_steps(
         planned = step
         remaining = failed.get(step.place, step)
         if step.action is UndoAction.FINISH and absent_owners & get_owner_uids(step.wanted):
-            # The object still waits for its owner, so this run has done nothing to it.
+            # An interrupted run has written the object. Finishing it needs its owner, whose step
+            # has failed, so this run has done nothing to it.
             planned = step.take(UndoAction.NOTHING)
         elif step.place in written:
             remaining = _verify_step(cluster, step, live, steps, unsettled)
@@ -92,7 +93,9 @@ def explain_obstacles(steps: Sequence[UndoStep], names: ObjectNames) -> Iterator
         has_arguments = reason.rerun in (Rerun.BY_NAME, Rerun.EXCEPT)
         is_denied = reason is NoteReason.PODS_DENIED
         if is_denied and any(changes_pod_security(other, step) for other in skipped):
-            reason = NoteReason.WITH_NAMESPACE  # No remedy: that of the namespace is enough.
+            # The step that would restore the namespace's Pod Security level has failed too. Its
+            # remedy is enough, so give the workload a reason that has no remedy.
+            reason = NoteReason.WITH_NAMESPACE
         yield UndoFinding(
             subject=names.describe(step.place),
             reason=FindingReason.NOT_UNDONE,
@@ -138,7 +141,8 @@ def _verify_fields(
 ) -> UndoStep:
     """Plans the step again, against the object that was read after the write.
 
-    A remaining difference is an obstacle, unless an autoscaler or a default has caused it.
+    A remaining difference is an obstacle, unless an autoscaler or a default has caused it. A
+    recreated object has a new UID, so the planner takes a difference for a conflict (DIFFERS).
     """
     replanned = plan_undo_step(step.changes, live)
     replanned = excuse_autoscaled_replicas(cluster, replanned, plan)
@@ -149,7 +153,7 @@ def _verify_fields(
         fields = compare_with_recreated(step.place, step.wanted, live)
         if any("old" in field for field in fields):  # A field of the copy was changed or removed.
             return replanned
-        # The object has only gained fields, such as defaults.
+        # The object has only gained fields, such as defaults. Obstacles known beforehand remain.
         return step.take(UndoAction.STAYS if step.obstacles else UndoAction.NOTHING)
     if differs and step.action is UndoAction.REPLACE:
         reason = NoteReason.CHANGED_AGAIN if step.place.is_secret else NoteReason.MUTATED

@@ -33,7 +33,7 @@ _DOOMED_ADVICE: Final = (
 
 
 def advise_on(held: Sequence[HeldObject]) -> str:
-    """Returns advice to follow the runbook, or to wait: it works only for terminating objects."""
+    """Returns advice to wait if no object is terminating yet, since the runbook requires that."""
     return _DOOMED_ADVICE if all(blocker.is_doomed for blocker in held) else _RUNBOOK_ADVICE
 
 

@@ -2,7 +2,8 @@
 
 An agent's deletions are always recorded. Those that people and pipelines make without approval are
 recorded only in namespaces with `recordDeletions: Always`. Elsewhere, an empty plan does not show
-that nothing was deleted, so `undo` must say that.
+that nothing was deleted, so `undo` must say that. The setting belongs to an *environment*, which is
+a ProtectedEnvironment. It never applies to kube-system, or to Countersign's own namespaces.
 """
 
 from collections.abc import Collection, Iterator, Sequence
@@ -30,14 +31,16 @@ class _Recorded(Enum):
     NONE = auto()
     SOME = auto()
     ALL = auto()
+    """All to which the setting can apply. For the whole cluster, that leaves out kube-system."""
 
 
 def find_unrecorded_namespace(
     context: Context, history: History, history_filter: HistoryFilter
 ) -> Iterator[UndoFinding]:
-    """Yields a failure if no selected namespace is recorded, and a warning if only some are.
+    """Yields a finding if the user asks for people's deletions where not all are recorded.
 
-    It checks `--all-deletions`, and a `--by` that names no agent, with `-n` or `--since`.
+    The finding is a failure if no selected namespace is recorded. Without `-n`, there is at least a
+    warning, because the selection includes kube-system.
     """
     namespace = history_filter.namespace
     user = history_filter.by
@@ -47,7 +50,7 @@ def find_unrecorded_namespace(
     entries = filter(history_filter.matches_entry, history.list_entries(history.scope))
     matching = [entry for entry in entries if not entry.undo_run]
     if user and any(entry.agents for entry in matching):
-        return
+        return  # `--by` names an agent. For one without entries, `_is_agent` asks the cluster.
     where = f"namespace {namespace}" if namespace else "this cluster"
     try:
         recorded = _find_what_is_recorded(context, matching, history_filter)
@@ -101,16 +104,19 @@ def _find_what_is_recorded(
 ) -> _Recorded:
     """Returns in how many of the selected namespaces the user's deletions are recorded.
 
-    ALL leaves out the namespaces that no environment can record, such as kube-system. The
-    `matching` entries answer first, since the accident may have deleted the environment too.
+    `matching` are the entries that the filter selects. They count before the live environments,
+    since the accident may have deleted the environment too.
     """
     cluster = context.cluster
     store = context.reader.store
     never = list_unrecorded_namespaces(store.own_namespace)
     if history_filter.namespace in never:
         return _Recorded.NONE
-    # Without `Always`, a person has entries only if their requests require approval.
+    # For a while after an approved deletion, `always` entries are written even without the setting
+    # (history/operator_scope.py). So those prove nothing.
     evidence = [entry for entry in matching if not entry.is_beside_approval]
+    # With `--by`, an ordinary entry is proof too: a person has such entries only if their requests
+    # require approval, and are therefore recorded.
     has_copies = any(entry.always or history_filter.by for entry in evidence)
     if has_copies and history_filter.namespace:
         return _Recorded.ALL

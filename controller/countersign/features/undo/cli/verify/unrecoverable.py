@@ -115,7 +115,10 @@ def _has_default_account(entries: Sequence[HistoryEntry]) -> bool:
 
 
 def _find_unrestored_copies(steps: Sequence[UndoStep]) -> Iterator[UndoFinding]:
-    """Yields a failure for each selected copy that its step sets aside (plan/unrestored.py)."""
+    """Yields a failure for each selected copy that its step does not restore (plan/unrestored.py).
+
+    For example, two deleted objects had the same name, and only one of them can return.
+    """
     for step in steps:
         for deletion in step.unrestored:
             why = "The selected changes created it, but it was not only its creator's work."
@@ -124,7 +127,7 @@ def _find_unrestored_copies(steps: Sequence[UndoStep]) -> Iterator[UndoFinding]:
                 why = "Another version has its name."
                 words.append("--replace")
             remedy = f"To restore this copy, run: {format_command(*words)}"
-            if step.revision and "--replace" in words:
+            if step.revision and "--replace" in words:  # The object stores a Helm revision.
                 remedy = NoteReason.REINSTALLED.remedy
             yield UndoFinding(
                 subject=f"{step.place.display_name} of {format_time(deletion.entry.at)}",
@@ -191,7 +194,8 @@ def _find_unsaved_metadata(
                 remedy="Add what was too large yourself, before you apply any manifest.",
                 is_failure=True,
             )
-        # A record without `omitted` gets only a warning: the PVC may have had nothing but labels.
+        # An older version's record lacks `omitted`, and has not saved the PVC's annotations or
+        # owner. That is only a warning, because the PVC may have had none.
         if record.kind is RecordKind.RELEASED and record.omitted is None:
             yield UndoFinding(
                 subject=f"the annotations and requested size of PVC {record.display_name}",
@@ -213,7 +217,7 @@ def _is_dead_token(step: UndoStep) -> bool:
 def _list_outside_data(steps: Sequence[UndoStep]) -> Iterator[str]:
     """Names what an operator may have deleted with its object (decision/undo_window.py).
 
-    deployed.py compares what Flux and Argo CD had deployed.
+    An example is the data of a Ceph pool. Flux's and Argo CD's kinds are left to deployed.py.
     """
     for step in steps:
         kind = GroupResource(step.place.group, step.place.resource)
