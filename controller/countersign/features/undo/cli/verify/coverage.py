@@ -66,7 +66,8 @@ class _Window(NamedTuple):
 
     def includes(self, gap: Gap) -> bool:
         start, end = self.period
-        margin = self.margin if gap.namespace == self.namespace != ANY_NAMESPACE else timedelta()
+        is_only_here = gap.namespace != ANY_NAMESPACE and gap.namespace == self.namespace
+        margin = self.margin if is_only_here else timedelta()
         is_near = overlaps(gap, Period(start - margin, end + margin))
         return is_near and is_in_namespace(gap, self.namespace)
 
@@ -81,8 +82,8 @@ def find_missed_deletions(
     else:
         windows = list(_list_windows(history_filter, selection, selected))
     warning_windows = list(_list_windows_for_warnings(history_filter, plan))
-    copies = [entry for entry in selected if entry.always]
-    if not (windows or warning_windows or copies):
+    always_entries = [entry for entry in selected if entry.always]
+    if not (windows or warning_windows or always_entries):
         return MissedDeletions([], has_evidence=False)
     try:
         coverage = read_coverage(context)
@@ -113,10 +114,10 @@ def find_missed_deletions(
         findings.append(_explain_gap(f"Warning: {sentence}", history_filter, is_failure=False))
 
     periods = [window.period for window in windows]
-    periods += [Period(entry.at, entry.at) for entry in copies]
+    periods += [Period(entry.at, entry.at) for entry in always_entries]
     # For a while after an approved deletion, `always` entries are written even without `Always`
     # (history/operator_scope.py). Such entries do not show that every deletion was recorded.
-    is_beside_approval = any(entry.is_beside_approval for entry in copies)
+    is_beside_approval = any(entry.is_beside_approval for entry in always_entries)
     has_evidence = all(map(coverage.is_known, periods)) and not is_beside_approval
     return MissedDeletions(findings, has_evidence)
 
@@ -163,17 +164,17 @@ def _list_windows(
     for entry in {*selected, *selection.causes}:
         if entry.operation != DELETE or promised_uids & {entry.uid, entry.namespace_uid}:
             continue
-        parts = selection.cascades.expand([entry])
+        cascade = selection.cascades.expand([entry])
         if entry.place.is_namespace:
             # A tool may have deleted the namespace's contents first, one by one.
-            parts += [cause for cause in selection.causes if cause.namespace_uid == entry.uid]
+            cascade += [cause for cause in selection.causes if cause.namespace_uid == entry.uid]
         # A deletion without recorded effects needs no window. A custom resource still gets one,
         # because the entries of all its dependents may be missing.
-        elif len(parts) == 1 and not is_custom_resource_group(entry.place.group):
+        elif len(cascade) == 1 and not is_custom_resource_group(entry.place.group):
             continue
-        times = [part.at for part in parts]
+        times = [part.at for part in cascade]
         # `at` is by a node's clock, and gaps by the API server's. So add when it stored each entry.
-        stored_entries = [selection.history.stored.get(part.name) for part in parts]
+        stored_entries = [selection.history.stored.get(part.name) for part in cascade]
         times += [stored.created for stored in stored_entries if stored and stored.created]
         window = _build_window(entry, min(times), max(times) + _LONGEST_PAUSE)
         yield window._replace(margin=LONGEST_PRUNE)
@@ -219,25 +220,26 @@ def _select_recorded(context: Context, plan: Plan, windows: Sequence[_Window]) -
     return [window for window in windows if window.namespace not in unrecorded]
 
 
-def _wait_for_gaps(context: Context, first: Coverage, windows: Sequence[_Window]) -> list[Gap]:
+def _wait_for_gaps(context: Context, initial: Coverage, windows: Sequence[_Window]) -> list[Gap]:
     """Returns the gaps in the windows, after waiting for recently silent webhook replicas.
 
     Each replica reports every few seconds that it works. It may have crashed since its last report,
     so `infer_gaps` counts that time as a gap, until the replica reports again.
     """
     is_relevant = partial(_is_within, windows)
-    coverage = first
+    coverage = initial
     for _ in range(_POLLS):
-        inferred = filter(is_relevant, coverage.infer_gaps(first.renewed))
-        if all(gap.start < first.renewed - LONGEST_SILENCE for gap in inferred):
+        inferred = filter(is_relevant, coverage.infer_gaps(initial.renewed))
+        if all(gap.start < initial.renewed - LONGEST_SILENCE for gap in inferred):
             break  # Any replica that is still silent has been so for too long to wait for it.
         context.terminal.set_progress("Checking that the webhook was recording ...")
         time.sleep(_POLL_INTERVAL)
         with suppress(KubectlError):  # The silence then counts as a gap.
             coverage = read_coverage(context)
-    gaps = [*coverage.gaps, *coverage.infer_gaps(first.renewed)]
+    gaps = [*coverage.gaps, *coverage.infer_gaps(initial.renewed)]
     # If a replica has reported copies that it had not stored yet, the plan may lack them.
-    for start, end in (*first.replicas.values(), *coverage.replicas.values()):
-        if start < end:
-            gaps.append(Gap(start, end, "copies were still being written, so run undo again"))
+    for oldest_unstored, last_report in (*initial.replicas.values(), *coverage.replicas.values()):
+        if oldest_unstored < last_report:
+            reason = "copies were still being written, so run undo again"
+            gaps.append(Gap(oldest_unstored, last_report, reason))
     return list(filter(is_relevant, gaps))

@@ -214,7 +214,7 @@ def _select_lost(
 ) -> list[ObjectLocation]:
     """Returns the deleted objects, and the PVCs and namespaces that were created again, empty."""
     present = select_present(live)
-    restored = {entry.place.key for entry in nearby if entry.name in history.undone}
+    restored_keys = {entry.place.key for entry in nearby if entry.name in history.undone}
     claims = [present[place] for place in present if place.qualified_resource == CLAIMS]
     volumes = read_volumes(context.cluster, map(get_volume_name, claims))
     lost = []
@@ -223,8 +223,8 @@ def _select_lost(
             lost.append(place)
         elif isinstance(state, Present) and place.qualified_resource in (CLAIMS, "namespaces"):
             # A new PVC may be bound to the old disk, so a bound PVC is judged by its volume.
-            holder = volumes.get(get_volume_name(state.document), state.document)
-            if not (place.key in restored or _existed_at(holder, deleted_at)):
+            volume_or_object = volumes.get(get_volume_name(state.document), state.document)
+            if not (place.key in restored_keys or _existed_at(volume_or_object, deleted_at)):
                 lost.append(place)
     return lost
 

@@ -186,9 +186,9 @@ def _list_limits(
 ) -> Iterator[UndoFinding]:
     """Yields notes on what this kind of selection can never restore, such as pods."""
     is_anything_back = any(result.is_done for result in results)
-    has_copies = any(change.selected and change.entry.always for change in plan.changes)
+    has_always_entries = any(change.selected and change.entry.always for change in plan.changes)
     # With evidence of when the webhook was recording, coverage.py names the actual gaps instead.
-    if is_anything_back and has_copies and not selection.has_evidence:
+    if is_anything_back and has_always_entries and not selection.has_evidence:
         yield UndoFinding(
             reason=FindingReason.ONLY_RECORDED,
             description="This undo covers only what was recorded: "

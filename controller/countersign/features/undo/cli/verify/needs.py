@@ -42,7 +42,7 @@ _CANNOT_TELL: Final = (
     "If it did, create it from your own manifests or backups."
 )
 _NEVER_EXISTED: Final = "It did not exist when the namespace was deleted."
-_UNPROVEN: Final = (Relation.PODS, Relation.ROLE, Relation.ENDPOINTS)
+_MAY_DANGLE: Final = (Relation.PODS, Relation.ROLE, Relation.ENDPOINTS)
 _LOOK_AGAIN: Final = "To look for a copy in the history, run:"
 
 
@@ -129,7 +129,8 @@ def _explain_objects(context: Context, plan: Plan, needs: Sequence[Need]) -> Ite
         remedy = remedies[first]
         # An owner or a CRD must have existed. But a pod template, for example, can name a Secret
         # that never did. Without a copy, `undo` then cannot say that anything was lost.
-        if remedy == _FROM_MANIFESTS and all(need.relation in _UNPROVEN for need in object_needs):
+        has_no_copy = remedy == _FROM_MANIFESTS
+        if has_no_copy and all(need.relation in _MAY_DANGLE for need in object_needs):
             remedy = _CANNOT_TELL
             if _is_known_not_to_have_existed(plan, place):
                 is_required = False

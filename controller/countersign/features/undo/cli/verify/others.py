@@ -137,12 +137,12 @@ def _list_cluster_deletions(context: Context, plan: Plan) -> list[HistoryEntry]:
     deletions = [step.deletions[-1].entry for step in plan.steps if step.deletions]
     users = {UNKNOWN_USER, *(entry.username for entry in deletions if not entry.is_by_kubernetes)}
     planned = {step.place for step in plan.steps}.union(plan.left_deleted)
-    latest = {}
+    last_by_place = {}
     for entry in list_cluster_deletions_near(plan.history, deletions):
-        is_open = entry.place not in planned and entry.name not in plan.history.undone
-        if is_open and entry.username in users and _may_be_meant(context, entry):
-            latest[entry.place] = entry
-    return list(latest.values())
+        is_left_out = entry.place not in planned and entry.name not in plan.history.undone
+        if is_left_out and entry.username in users and _may_be_meant(context, entry):
+            last_by_place[entry.place] = entry
+    return list(last_by_place.values())
 
 
 def _offer_cluster_deletions(entries: Sequence[HistoryEntry]) -> UndoFinding:

@@ -56,27 +56,28 @@ def find_lost_objects_of_definitions(plan: Plan) -> Iterator[UndoFinding]:
             deletions.append(_choose_best_listing(plan, step.deletions[-1].entry))
         if NoteReason.AWAITS_FINALIZERS in step.note_reasons:
             terminating.add(step.place)
-    uncopied: defaultdict[str, list[str]] = defaultdict(list)
-    copies = _count_copies(plan, deletions)
+    names_by_reason: defaultdict[str, list[str]] = defaultdict(list)
+    copy_counts = _count_copies(plan, deletions)
     for deletion in deletions:
         name = deletion.place.name
+        copy_count = copy_counts[deletion.uid]
         if deletion.place in terminating:
             continue  # Its objects may still exist (stuck.py).
         if deletion.object_count is None:  # Its objects were not listed.
-            uncopied[deletion.objects_lost].append(name)
+            names_by_reason[deletion.objects_lost].append(name)
         elif deletion.objects_lost:  # The listing broke off, and this field says why.
-            uncopied[deletion.objects_lost].append(f"{name} (except {copies[deletion.uid]} copied)")
-        elif copies[deletion.uid] < deletion.object_count:
+            names_by_reason[deletion.objects_lost].append(f"{name} (except {copy_count} copied)")
+        elif copy_count < deletion.object_count:
             yield UndoFinding(
                 subject=f"some objects of the CRD {name}",
                 reason=FindingReason.OBJECTS_LOST,
                 description=f"The CRD {name} had {deletion.object_count} objects, "
-                f"and the history has only {copies[deletion.uid]} of them.",
+                f"and the history has only {copy_count} of them.",
                 remedy="If it was deleted in the last minutes, run the same command again. "
                 "Otherwise create the others from your own manifests or backups.",
                 is_failure=True,
             )
-    for reason, names in sorted(uncopied.items()):
+    for reason, names in sorted(names_by_reason.items()):
         listed = ", ".join(sorted(names))
         why = _WHY_NOT_COPIED.get(reason, "listing them took too long")
         advice = _FROM_MANIFESTS

@@ -121,8 +121,8 @@ def _list_spared(plan: Plan, verdict: UndoVerdict) -> Sequence[UndoStep]:
     spared = []
     for step in plan.steps:
         rerun = advised.get(step.place)
-        is_declined = rerun is Rerun.INTO_EXISTING or NoteReason.REINSTALLED in step.note_reasons
-        if is_declined or (rerun is not Rerun.REPLACE and _may_be_replaced(step)):
+        is_held_back = rerun is Rerun.INTO_EXISTING or NoteReason.REINSTALLED in step.note_reasons
+        if is_held_back or (rerun is not Rerun.REPLACE and _may_be_replaced(step)):
             spared.append(step)
     return spared
 

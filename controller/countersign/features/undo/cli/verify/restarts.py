@@ -22,7 +22,7 @@ from countersign.features.undo.history.fields import VALUE_MAPS
 from countersign.kube.document import get_mapping, get_name, get_string
 
 _WORKLOADS: Final = ("daemonsets", "deployments", "statefulsets")
-_REFERENCES: Final = {
+_RESOURCE_BY_FIELD: Final = {
     **dict.fromkeys(("configMap", "configMapKeyRef", "configMapRef"), "configmaps"),
     **dict.fromkeys(("secret", "secretKeyRef", "secretRef"), "secrets"),
 }
@@ -52,31 +52,31 @@ def _find_workloads_to_restart(
     """Returns the running workloads that use restored values, and get no new pods from `undo`."""
     applied = [result.planned for result in results if not result.has_failed]
     written = [step for step in applied if step.writes]
-    restored = {step.place for step in written if _changes_values(step)}
-    restarted = {step.place for step in written if _starts_new_pods(step)}
-    namespaces = {place.namespace for place in restored}
+    changed_configs = {step.place for step in written if _changes_values(step)}
+    with_new_pods = {step.place for step in written if _starts_new_pods(step)}
+    namespaces = {place.namespace for place in changed_configs}
     # A namespace that this run has created again has no old pods, so it need not be searched.
-    namespaces -= {place.name for place in restarted if place.resource == "namespaces"}
+    namespaces -= {place.name for place in with_new_pods if place.resource == "namespaces"}
     consumers = []
 
-    def search(kind: ObjectLocation) -> None:
+    def search(collection: ObjectLocation) -> None:
         with suppress(KubectlError):  # Workloads that the user may not list are left out.
-            for workload in list_all_pages(cluster, kind.collection_path):
+            for workload in list_all_pages(cluster, collection.collection_path):
                 is_running = get_mapping(workload, "spec").get("replicas") != 0
-                used = _list_references(get_pod_spec(workload), kind.namespace)
-                if is_running and not restored.isdisjoint(used):
-                    consumers.append(kind._replace(name=get_name(workload)))
+                used = _list_references(get_pod_spec(workload), collection.namespace)
+                if is_running and not changed_configs.isdisjoint(used):
+                    consumers.append(collection._replace(name=get_name(workload)))
 
     searches = []
     for resource, namespace in product(_WORKLOADS, namespaces):
         searches.append(partial(search, ObjectLocation("apps", "v1", resource, namespace, "")))
     run_concurrently(*searches)
-    return sorted(set(consumers) - restarted)
+    return sorted(set(consumers) - with_new_pods)
 
 
 def _changes_values(step: UndoStep) -> bool:
     """Whether the step writes a ConfigMap's or Secret's data, or resumes a restore that did."""
-    if step.place.qualified_resource not in _REFERENCES.values() or not step.wanted:
+    if step.place.qualified_resource not in _RESOURCE_BY_FIELD.values() or not step.wanted:
         return False
     differs = any(step.wanted.get(field) != step.live.get(field) for field in VALUE_MAPS)
     return differs or step.action is UndoAction.FINISH
@@ -95,7 +95,7 @@ def _list_references(tree: object, namespace: str) -> Iterator[ObjectLocation]:
         for item in tree:
             yield from _list_references(item, namespace)
     for key, value in get_mapping(tree).items():
-        if key in _REFERENCES:
+        if key in _RESOURCE_BY_FIELD:
             name = get_string(value, "name") or get_string(value, "secretName")
-            yield ObjectLocation("", "v1", _REFERENCES[key], namespace, name)
+            yield ObjectLocation("", "v1", _RESOURCE_BY_FIELD[key], namespace, name)
         yield from _list_references(value, namespace)

@@ -81,7 +81,7 @@ def verify_steps(
 
 def explain_obstacles(steps: Sequence[UndoStep], names: ObjectNames) -> Iterator[UndoFinding]:
     """Yields a failure for each step that has obstacles."""
-    skipped = [step for step in steps if step.obstacles and not step.place.namespace]
+    failed_cluster_steps = [step for step in steps if step.obstacles and not step.place.namespace]
     for step in steps:
         if not step.obstacles:
             continue
@@ -92,7 +92,7 @@ def explain_obstacles(steps: Sequence[UndoStep], names: ObjectNames) -> Iterator
         reason = obstacle.reason
         has_arguments = reason.rerun in (Rerun.BY_NAME, Rerun.EXCEPT)
         is_denied = reason is NoteReason.PODS_DENIED
-        if is_denied and any(changes_pod_security(other, step) for other in skipped):
+        if is_denied and any(changes_pod_security(other, step) for other in failed_cluster_steps):
             # The step that would restore the namespace's Pod Security level has failed too. Its
             # remedy is enough, so give the workload a reason that has no remedy.
             reason = NoteReason.WITH_NAMESPACE

@@ -44,9 +44,11 @@ def find_unrecorded_namespace(
     """
     namespace = history_filter.namespace
     user = history_filter.by
-    is_for_people = user or context.options.all_deletions
-    if history_filter.names or not (is_for_people and (namespace or history_filter.since)):
-        return
+    if history_filter.names:
+        return  # The user asks for particular objects, not for all that was deleted.
+    has_deleter = user or context.options.all_deletions
+    if not (has_deleter and (namespace or history_filter.since)):
+        return  # Only these combinations of flags select the deletions that need the setting.
     entries = filter(history_filter.matches_entry, history.list_entries(history.scope))
     matching = [entry for entry in entries if not entry.undo_run]
     if user and any(entry.agents for entry in matching):
@@ -86,17 +88,18 @@ def find_unrecorded_namespace(
 
 def select_unrecorded(context: Context, history: History, namespaces: set[str]) -> set[str]:
     """Returns those of the namespaces that are known to lack `recordDeletions: Always`."""
-    never = namespaces & list_unrecorded_namespaces(context.reader.store.own_namespace)
-    doubtful = namespaces - never
+    unrecordable = namespaces & list_unrecorded_namespaces(context.reader.store.own_namespace)
+    doubtful = namespaces - unrecordable
     for name in namespaces:
         for entry in history.by_namespace.get(name, ()):
             if entry.proves_namespace_is_recorded:
                 doubtful.discard(name)
     try:
-        recording = _list_recording_environments(context.cluster) if doubtful else []
-        return never | _select_uncovered(context.cluster, recording, doubtful, in_doubt=True)
+        environments = _list_recording_environments(context.cluster) if doubtful else []
+        uncovered = _select_uncovered(context.cluster, environments, doubtful, only_certain=True)
+        return unrecordable | uncovered
     except KubectlError:
-        return never
+        return unrecordable
 
 
 def _find_what_is_recorded(
@@ -109,16 +112,16 @@ def _find_what_is_recorded(
     """
     cluster = context.cluster
     store = context.reader.store
-    never = list_unrecorded_namespaces(store.own_namespace)
-    if history_filter.namespace in never:
+    unrecordable = list_unrecorded_namespaces(store.own_namespace)
+    if history_filter.namespace in unrecordable:
         return _Recorded.NONE
     # For a while after an approved deletion, `always` entries are written even without the setting
     # (history/operator_scope.py). So those prove nothing.
     evidence = [entry for entry in matching if not entry.is_beside_approval]
     # With `--by`, an ordinary entry is proof too: a person has such entries only if their requests
     # require approval, and are therefore recorded.
-    has_copies = any(entry.always or history_filter.by for entry in evidence)
-    if has_copies and history_filter.namespace:
+    has_proof = any(entry.always or history_filter.by for entry in evidence)
+    if has_proof and history_filter.namespace:
         return _Recorded.ALL
     recording = _list_recording_environments(cluster) if store.is_on else []
     if history_filter.namespace:
@@ -127,10 +130,10 @@ def _find_what_is_recorded(
     # Look for an environment that selects every namespace, and whose exclusions others cover.
     # Checking the live namespaces is not enough, since an unrecorded one may be gone.
     for environment in recording:
-        excluded = set(environment.exclude) - never
+        excluded = set(environment.exclude) - unrecordable
         if environment.selector.is_empty and not _select_uncovered(cluster, recording, excluded):
             return _Recorded.ALL
-    return _Recorded.SOME if has_copies or recording else _Recorded.NONE
+    return _Recorded.SOME if has_proof or recording else _Recorded.NONE
 
 
 def _list_recording_environments(cluster: KubectlClient) -> list[ProtectedEnvironment]:
@@ -144,11 +147,11 @@ def _select_uncovered(
     environments: Sequence[ProtectedEnvironment],
     names: Collection[str],
     *,
-    in_doubt: bool = False,
+    only_certain: bool = False,
 ) -> set[str]:
     """Returns the namespaces among `names` that none of the environments covers.
 
-    A deleted namespace has no labels to match. With `in_doubt`, it counts as covered by every
+    A deleted namespace has no labels to match. With `only_certain`, it counts as covered by every
     environment that does not exclude it by name.
     """
     kind = ObjectLocation("", "v1", "namespaces", "", "")
@@ -159,7 +162,7 @@ def _select_uncovered(
     for name in names:
         labels = {"kubernetes.io/metadata.name": name, **live.get(name, {})}
         for environment in environments:
-            may_have_matched = in_doubt and name not in live and name not in environment.exclude
+            may_have_matched = only_certain and name not in live and name not in environment.exclude
             if may_have_matched or environment.covers_namespace(name, labels):
                 uncovered.discard(name)
     return uncovered
