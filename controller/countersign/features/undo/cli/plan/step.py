@@ -94,7 +94,7 @@ class UndoStep(NamedTuple):
     """The number of the Helm revision that the object stores, or 0 if it stores none."""
     reason: JoinReason = JoinReason.SELECTED
     is_from_outside: bool = False
-    """Whether the object joined as a cluster-scoped one (IN_APPLICATION), or because of one.
+    """Whether the object joined as a cluster-scoped one (IN_APPLICATION), or after one.
 
     If the user declines the privileged steps, it is skipped with them (consent.py).
     """

@@ -48,7 +48,7 @@ def find_unrecorded_namespace(
         return  # The user asks for particular objects, not for all that was deleted.
     has_deleter = user or context.options.all_deletions
     if not (has_deleter and (namespace or history_filter.since)):
-        return  # Only these combinations of flags select the deletions that need the setting.
+        return  # The other combinations of flags select no deletion that needs the setting.
     entries = filter(history_filter.matches_entry, history.list_entries(history.scope))
     matching = [entry for entry in entries if not entry.undo_run]
     if user and any(entry.agents for entry in matching):
