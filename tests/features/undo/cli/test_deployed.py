@@ -92,3 +92,25 @@ def test_helm_release_that_was_never_uninstalled_is_complete(cluster):
     cluster.create(build_helm_revision(1, "deployed"))
     delete(cluster, cluster.create(build("HelmRelease", "web")))
     assert cluster.undo(**PRUNE, privileged=True) == 0
+
+
+@pytest.mark.parametrize(
+    ("namespace", "lookalike"),
+    [
+        ("bank", build_helm_revision(1, "uninstalling")),
+        ("shop", build_helm_revision(1, "uninstalling", "web.v2")),
+        ("shop", build("Secret", "sh.helm.release.v1.web.v1-backup")),
+        ("shop", build("ServiceAccount", "sh.helm.release.v1.web.v1")),
+    ],
+    ids=["other namespace", "longer release name", "copy of a revision", "other kind"],
+)
+def test_only_its_own_revisions_show_that_a_release_was_uninstalled(cluster, namespace, lookalike):
+    cluster.create(build_helm_revision(1, "deployed"))
+    metadata = lookalike["metadata"] | {"namespace": namespace}
+    other = cluster.create(lookalike | {"metadata": metadata})
+    spec = {"releaseName": "web", "targetNamespace": "bank"}
+    delete(cluster, cluster.create(build("HelmRelease", "web", spec=spec)))
+    delete(cluster, other, "somebody-else")
+    status = cluster.undo(**PRUNE, privileged=True)
+    assert "Missing: the Helm release" not in cluster.shown
+    assert status == 0

@@ -16,6 +16,7 @@ from countersign.api.types import GroupResource
 from countersign.cli.console.printed_commands import format_command
 from countersign.features.undo.cli.context import Context
 from countersign.features.undo.cli.plan.absent import read_latest_revisions
+from countersign.features.undo.cli.plan.helm_storage import parse_revision_name
 from countersign.features.undo.cli.plan.notes import READ_AGAIN, Rerun
 from countersign.features.undo.cli.plan.planner import Plan
 from countersign.features.undo.cli.read.claims import get_volume_name
@@ -96,8 +97,9 @@ def _compare_release(
     namespaces = list(filter(_is_namespace_name, (storage, target)))
     history = context.reader.widen(plan.history, build_scope(namespaces))
     nearby = _list_deletions_near(history, namespaces, deletion.at)
-    prefix = f"sh.helm.release.v1.{name}.v"
-    deleted_revisions = [entry for entry in nearby if entry.place.name.startswith(prefix)]
+    deleted_revisions = [
+        entry for entry in nearby if parse_revision_name(entry.place).release == release
+    ]
     if deleted_revisions:  # The release was uninstalled, but an earlier run may have restored it.
         is_present = all(entry.name in history.undone for entry in deleted_revisions)
     else:  # A revision from before the deletion shows that Flux did not uninstall the release.
