@@ -14,6 +14,7 @@ from tests.features.undo.cli._history import (
     FORBIDDEN,
     IMMUTABLE,
     STORE,
+    TIMEOUT,
     build,
     build_binding,
     refer_to,
@@ -375,6 +376,33 @@ def test_without_a_copy_undo_continues_unless_something_would_be_lost(shop):
         0,
         SECRET["data"],
     )
+
+
+@pytest.mark.parametrize("answer", [FORBIDDEN, TIMEOUT], ids=["denied", "failed"])
+def test_undo_names_the_restored_object_that_it_could_not_record(shop, answer):
+    shop.delete(shop.create(SETTINGS))
+    shop.delete(shop.create(build("ConfigMap", "recorded")))
+    send = shop.send_raw_request
+
+    def fail_for_settings(verb, path, *document):
+        if verb == "create" and STORE in path and "settings" in str(document):
+            raise KubectlError(answer, answer)
+        return send(verb, path, *document)
+
+    shop.send_raw_request = fail_for_settings
+    assert shop.undo() == 0
+    assert "reversing this undo might not delete ConfigMap shop/settings:" in shop.shown
+    assert shop.undo(find_run(shop), created=True) == 0
+    assert shop.read(SETTINGS)
+    assert not shop.read(build("ConfigMap", "recorded"))
+
+
+def test_undo_that_offers_no_reversal_does_not_warn_about_one(shop):
+    shop.delete(shop.create(SETTINGS))
+    shop.errors["create", STORE] = FORBIDDEN
+    assert shop.undo() == 0
+    assert "To reverse" not in shop.shown
+    assert "reversing" not in shop.shown
 
 
 def test_undo_waits_until_a_terminating_object_is_gone(shop):

@@ -58,6 +58,7 @@ from countersign.kube.document import (
 from countersign.kube.words import format_truncated_list
 
 _BATCH_SIZE: Final = 100
+_MAX_LISTED: Final = 5
 _UPDATES: Final = (UndoAction.REVERT, UndoAction.REPLACE)
 _RECREATABLE_KINDS: Final = (
     "secrets",
@@ -135,7 +136,7 @@ class Writer:
                     del stuck[place]
             return not stuck
 
-        names = format_truncated_list(sorted(place.display_name for place in awaited), 5)
+        names = _name_objects(awaited)
         explain = partial(explain_blocked_deletions, self._cluster, stuck.values())
         with suppress(WaitTimeoutError):
             wait_until(
@@ -181,7 +182,13 @@ class Writer:
             if self._has_created(step, written):
                 creations.append(PlannedWrite(step._replace(live={}), CREATE, written))
         self._has_recorded_creations = True
-        self._journal.record_writes(creations)
+        unrecorded = self._journal.record_writes(creations)
+        if unrecorded and self._journal.has_saved:  # A run that saved nothing offers no reversal.
+            warning = (
+                f"Warning: reversing this undo might not delete {_name_objects(unrecorded)}: "
+                f"{self._journal.fault}."
+            )
+            self._terminal.print_line(style_yellow(warning))
 
     def hand_over_objects(self) -> None:
         """Gives the written objects back to their owners and field managers."""
@@ -403,6 +410,10 @@ class Writer:
         if isinstance(live, Present):
             return get_uid(live.document) != get_uid(written)
         return isinstance(live, Absent)
+
+
+def _name_objects(places: Iterable[ObjectLocation]) -> str:
+    return format_truncated_list(sorted(place.display_name for place in places), _MAX_LISTED)
 
 
 def overwrites(step: UndoStep) -> bool:
