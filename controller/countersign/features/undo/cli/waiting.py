@@ -2,7 +2,10 @@
 
 A deletion can get stuck on a *held* object: a deleted custom resource that only a finalizer keeps.
 A *doomed* object counts as held too: its namespace is terminating, but Kubernetes has yet to delete
-the object itself (read/terminating.py). The functions raise CountersignError.
+the object itself (read/terminating.py).
+
+If a wait fails, `wait_for_blockers` and `wait_for_entries` return, so that the rest of the plan can
+go on. The other functions raise CountersignError.
 """
 
 from collections.abc import Callable, Mapping, Sequence
@@ -127,6 +130,7 @@ def wait_for_blockers(context: Context, plan: Plan) -> bool:
     try:
         _wait_for_deletion(context, list_remains)
     except DeletionStuckError as error:
+        # The deletion is stuck, so the plan is outdated only if a doomed object is now terminating.
         return any(held.place in doomed and not held.is_doomed for held in error.held)
     except CountersignError:
         return False

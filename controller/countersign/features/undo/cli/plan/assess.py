@@ -85,6 +85,7 @@ def _assess(step: UndoStep, change: RecordedChange, rewind: Rewind) -> UndoState
     if change.entry.lost:  # The entry has no body.
         return UndoState.NOT_RECORDED
     if change.entry.operation == UPDATE:
+        # The step was planned for all changes. Aim it at the version before this one instead.
         step = step._replace(wanted=rewind.earliest.document, obstacles=())
         return _assess_update(step, change, reverted_fields)
     step = plan_recreation(step, rewind)
@@ -107,6 +108,7 @@ def _assess_update(step: UndoStep, change: RecordedChange, reverted_fields: int)
     if reverted_fields:
         is_whole = reverted_fields == len(list_unreverted_fields(change))
         return _find_state(plan_revert(step), UndoState.POSSIBLE if is_whole else UndoState.PARTIAL)
+    # No field could be reverted: the object is gone, has other values, or has the old ones already.
     if not step.wanted:
         return UndoState.GONE
     if step.action is not UndoAction.NOTHING:

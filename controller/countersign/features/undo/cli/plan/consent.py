@@ -97,7 +97,8 @@ def _ask_about_object(context: Context, step: UndoStep, name: str, harm: str) ->
 def _confirm_possible_operators(context: Context, plan: Plan) -> Plan:
     """Asks about steps that may start an operator, whose pending finalizers would delete data.
 
-    finalizers.py has skipped the clear cases. Its `doubts` are steps that the user may not check.
+    finalizers.py has already skipped the steps that are known to do so. Its `doubts` are the steps
+    for which it could not tell, because the user lacks the permission to read the deleted objects.
     """
     writes = {step.place for step in plan.steps if step.writes}
     doubts = {place: note for place, note in plan.blockers.doubts.items() if place in writes}

@@ -112,10 +112,10 @@ def _reopen_for_released_volumes(
 def _keep_created_objects(
     changes: Sequence[RecordedChange], records: Sequence[DeletionRecord]
 ) -> list[RecordedChange]:
-    """Lets some objects return that the selected changes both created and deleted.
+    """Deselects the creation and the updates of each new object whose deletion is to be undone.
 
-    Undoing both changes would leave the object absent. But it should return if its deletion was
-    approved, or was not by its creator. So only the deletion of such an object stays selected.
+    For example, an agent creates a ConfigMap, and somebody else deletes it. Undoing both changes
+    would leave it absent, so only the deletion stays. `find_created_objects_to_keep` has the rule.
     """
     selected = [change.entry for change in changes if change.selected]
     kept_uids = find_created_objects_to_keep(selected, records)
@@ -154,7 +154,7 @@ def reopen_named_changes(context: Context, draft: Draft) -> Draft:
 
 
 def add_disks_of_namespaces(context: Context, draft: Draft) -> Draft:
-    """Adds the retained PVCs of the deleted namespaces, if the history has no copy of them."""
+    """Adds the retained PVCs of the deleted namespaces, if the history has no entry for them."""
     changes = list(draft.changes)
     planned = {change.entry.place for change in changes if change.selected}
     for namespace in draft.selection.deleted_namespaces:

@@ -7,7 +7,8 @@ database, the old manifest makes the database's operator delete that shard. So `
 - does not delete such an object (objects.py), nor the owner of a PVC, nor a custom resource that
   owns such an object (`spare_owners_of_data`);
 - gives it older contents only after a question about that object (`add_questions`, consent.py);
-- never makes an update after which Kubernetes itself deletes data (`could_revert_delete_data`).
+- skips a revert that sets a volume's reclaim policy to Delete, adds an owner, or scales down a
+  StatefulSet that then deletes its PVCs (`could_revert_delete_data`).
 
 `--replace` retains a PVC's volume before it deletes the PVC, and has its own checks (volumes.py).
 """
@@ -66,8 +67,8 @@ def stands_for_data(place: ObjectLocation, document: JsonObject, exempt: Collect
     from countersign.api.types import GroupResource  # noqa: PLC0415  # Likewise
 
     kind = GroupResource(place.group, place.resource)
-    # Drop the deletionTimestamp, with which no finalizer would count. A terminating object's
-    # deletion policy still decides what happens to its data.
+    # `list_protecting_finalizers` ignores a terminating object, but its data may still exist.
+    # So pass only the finalizers, without the deletionTimestamp.
     alive = {"metadata": {"finalizers": get_list(document, "metadata", "finalizers")}}
     return kind in DATA_KINDS or bool(list_protecting_finalizers(kind, alive, exempt))
 

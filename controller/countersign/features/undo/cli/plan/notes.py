@@ -369,7 +369,10 @@ class NoteReason(Enum):
         )
 
     def of(self, *details: Detail) -> "StepNote":
-        """Returns a note with this reason. The `details` fill the template's placeholders."""
+        """Returns a note with this reason, whose template may quote the `details` by position.
+
+        For some reasons, the first detail is read again later, such as to build a remedy's command.
+        """
         return StepNote(self, details)
 
 
@@ -381,7 +384,7 @@ class StepNote(NamedTuple):
         return self.reason.template.format(*(_format_detail(part, names) for part in self.details))
 
     def summarize(self, names: ObjectNames) -> str:
-        """Returns the sentence up to its colon, which leaves out the details."""
+        """Returns the sentence up to its first colon, or all of it if it has none."""
         return self.describe(names).partition(": ")[0]
 
 

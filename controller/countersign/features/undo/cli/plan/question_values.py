@@ -38,7 +38,10 @@ def describe_fields(step: UndoStep, latest: JsonObject, fields: Iterable[JsonObj
 
 
 def _find_value(document: JsonObject, path: Sequence[Any]) -> object:
-    """Returns the value at a path of history/fields.py, or None if it is unset."""
+    """Returns the value at a path of history/fields.py, or None if a map lacks the key.
+
+    A list or list item on the path must exist, or this raises one of `MALFORMED_DATA_ERRORS`.
+    """
     value: Any = document
     for part in path:
         if isinstance(part, str):

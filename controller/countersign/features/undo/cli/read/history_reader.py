@@ -256,7 +256,7 @@ class HistoryReader:
 
 
 class TolerantHistoryReader(HistoryReader):
-    """A reader for which a sealed body counts as lost if reading it fails with a server error.
+    """A reader that goes on without the sealed bodies if reading them fails, unless forbidden.
 
     Only the list that a bare `undo` prints uses it, because that writes nothing.
     """

@@ -62,7 +62,10 @@ class _Window(NamedTuple):
     namespace: str
     period: Period
     margin: timedelta = timedelta()
-    """A copy that could not be written in this very namespace counts this long before and after."""
+    """Widens the period at both ends, but only for a gap that names the window's namespace.
+
+    Such a gap means that a copy could not be written there, so an object is probably missing.
+    """
 
     def includes(self, gap: Gap) -> bool:
         start, end = self.period
@@ -115,8 +118,9 @@ def find_missed_deletions(
 
     periods = [window.period for window in windows]
     periods += [Period(entry.at, entry.at) for entry in always_entries]
-    # For a while after an approved deletion, `always` entries are written even without `Always`
-    # (history/operator_scope.py). Such entries do not show that every deletion was recorded.
+    # An entry with the flag `always` usually shows that `recordDeletions` was `Always`. But such
+    # entries are also written for a while after an approved deletion (history/operator_scope.py),
+    # and those do not show that every deletion was recorded.
     is_beside_approval = any(entry.is_beside_approval for entry in always_entries)
     has_evidence = all(map(coverage.is_known, periods)) and not is_beside_approval
     return MissedDeletions(findings, has_evidence)
