@@ -243,6 +243,12 @@ async def test_log_verifies_while_replicas_of_two_sizes_write(world, before, aft
 
 _USE = {"decision": "Allow", "reason": "Approved", "changeRequest": "r", "approvals": ["r-bob"]}
 _VOTE = {**_USE, "reason": "Accepted", "verdict": "Approve", "reviewers": ["bob"]}
+_REMOVAL = {
+    "decision": "Allow",
+    "reason": "NotHeld",
+    "operation": "DELETE",
+    "target": {"group": "kube-countersign.dev", "resource": "agentidentities"},
+}
 
 
 @pytest.mark.parametrize(
@@ -254,6 +260,11 @@ _VOTE = {**_USE, "reason": "Accepted", "verdict": "Approve", "reviewers": ["bob"
         ({**_USE, "reason": "CoveredByNamespace"}, 1),
         ({**_USE, "reason": "Confirmed"}, 1),
         ({"decision": "Allow", "reason": "GlassBroken"}, 200),
+        (_REMOVAL, 200),
+        ({**_REMOVAL, "reason": "Excepted"}, 200),
+        ({**_REMOVAL, "decision": "Refuse"}, 0),
+        ({**_REMOVAL, "operation": "CREATE"}, 0),
+        ({**_REMOVAL, "target": {"group": "", "resource": "namespaces"}}, 0),
         ({"reason": "Counted", "verdict": "Reject"}, 201),
         ({"glass": {"state": "Broken"}}, 201),
         ({"suspension": {"agent": "kiro"}}, 201),

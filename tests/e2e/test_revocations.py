@@ -13,7 +13,7 @@ from tests.controlplane.paths import ROOT
 from tests.controlplane.sentinel import wait_for_admission_reload
 from tests.e2e._denying import deny_writes
 from tests.e2e._versions import Plugin
-from tests.e2e.people import create_reviewer
+from tests.e2e.people import create_config_resources, create_reviewer
 
 
 @contextmanager
@@ -72,6 +72,7 @@ def test_outage_blocks_nothing_that_adds_safety(cluster, outage, tmp_path):
     keys = cluster.api.get(reviewer)["spec"]["keys"]
     namespace, approved = cluster.create_approved_deletion()
     pending = cluster.delete_namespace("kiro", cluster.namespace("pending")).held()
+    leaving = create_config_resources(cluster)
     with outage(cluster):
         assert not cluster.sign_and_submit(pending).ok
         plugin.succeed("carol", f"reject {approved} --comment 'still in use'")
@@ -83,6 +84,8 @@ def test_outage_blocks_nothing_that_adds_safety(cluster, outage, tmp_path):
         )
         cluster.patch("alice", reviewer, {"spec": {"keys": []}}).passed()
         assert not cluster.patch("alice", reviewer, {"spec": {"keys": keys}}).ok
+        for resource, name in leaving:
+            cluster.delete("alice", path(resource, name)).passed()
         cluster.delete("alice", reviewer).passed()
     assert cluster.delete_namespace("kiro", namespace).outcome == "Rejected"
     cluster.wait_for(pending, "Expired")

@@ -83,7 +83,9 @@ def perform_everyday_writes(cluster, user, namespace, *, held=False):
 def test_humans_and_builtin_controllers_never_reach_the_webhook(cluster):
     waiting.until(
         lambda: all(
-            hook["name"].startswith(("agents", "own.", "approvals", "revocations", "heartbeat"))
+            hook["name"].startswith(
+                ("agents", "own.", "removals", "approvals", "revocations", "heartbeat")
+            )
             for hook in get_webhook_entries(cluster.api)
         ),
         "no environment of a test before was to hold people back",

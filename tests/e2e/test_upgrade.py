@@ -4,6 +4,7 @@ Each version must finish the work that the other one began. The release's chart,
 and plugin come from this repository's history.
 """
 
+import re
 from pathlib import Path
 from tempfile import TemporaryDirectory
 
@@ -14,12 +15,15 @@ from tests.controlplane import chart, waiting
 from tests.controlplane.api import path
 from tests.controlplane.objects import manifest
 from tests.controlplane.paths import ROOT
+from tests.controlplane.sentinel import wait_for_admission_reload
 from tests.e2e import _life, _versions
 from tests.e2e._versions import LEDGER, NEW, OLD, Plugin, store
 from tests.e2e._write_access import LACKS_ACCESS, write
+from tests.e2e.people import create_config_resources
 
 pytestmark = pytest.mark.local_only(reason="installs a release on a control plane of its own")
 LAST_WITHOUT_AGENT_WRITES = "9926b485"
+LAST_WITHOUT_REMOVAL_LOG = "dea96f50"
 LISTS_KNOWN_KIND = {
     "protectFrom": "Agents",
     "namespaces": {"selector": {"matchLabels": {"team": "schemas"}}},
@@ -109,6 +113,27 @@ def test_agent_writes_holds_again_after_the_documented_rollback(own, release, tm
     switch("helm upgrade", ROOT)
     new.succeed("alice", protect)
     assert LACKS_ACCESS in write(own.api_as("rogue"), "shop").message
+
+
+@pytest.mark.nightly(reason="another upgrade")
+@pytest.mark.timeout(600)
+@pytest.mark.parametrize("commit", [LAST_WITHOUT_REMOVAL_LOG])
+def test_removals_pass_while_a_webhook_that_does_not_log_them_still_runs(own):
+    objects = create_config_resources(own)
+    page = "docs/installation/upgrade.md"
+    [_] = _life.run_documented_commands(own, "alice", page, only="helm upgrade")
+    _versions.replace_process(own, "operator", ROOT)
+    configuration = path("validatingwebhookconfigurations", chart.CONFIGURATION)
+    waiting.until(
+        lambda: "/removals" in str(own.api.get(configuration)),
+        "the new operator was to add its entry",
+        timeout=60,
+    )
+    wait_for_admission_reload(own.api)
+    for resource, name in objects:
+        own.delete("alice", path(resource, name)).passed()
+    metrics = own.kubectl("admin", "get", "--raw", "/metrics").stdout
+    assert re.search(r'(?m)^apiserver_admission_webhook_fail_open_count.*"removals\..* 3$', metrics)
 
 
 def switch_version(cluster, command, tree, stored):

@@ -605,6 +605,7 @@ class TestWhatReachesTheWebhook:
             "agents-escalation",
             "agents-credentials",
             "own",
+            "removals",
             "approvals",
             "revocations",
             "heartbeat",
@@ -736,6 +737,24 @@ class TestOurCustomResources:
             )
             assert list_called_webhooks(find_webhook_configuration(), ask) == ["own"]
 
+    @pytest.mark.parametrize("kind", ["agentidentities", "reviewers", "protectedenvironments"])
+    def test_removal_is_only_logged_unless_it_is_a_dry_run_or_an_agent_or_controller_asks(
+        self, kind
+    ):
+        def route(user, **more):
+            old = build_object(spec={"protectFrom": "Agents"})
+            ask = build_delete_request(user, kind, old, group=GROUP, **more)
+            return list_called_webhooks(find_webhook_configuration(AGENTS_ONLY), ask)
+
+        assert route(ALICE) == route(DEPLOYER) == ["removals"]
+        assert route(ALICE, dry_run=True) == route(COLLECTOR) == []
+        assert route(KIRO) == ["agents-0"]
+
+    def test_removal_of_an_audited_environment_that_has_no_entry_yet_is_logged(self):
+        old = build_object(spec={"protectFrom": "People", "mode": "Audit"})
+        ask = build_delete_request(ALICE, "protectedenvironments", old, group=GROUP)
+        assert list_called_webhooks(find_webhook_configuration(AGENTS_ONLY), ask) == ["removals"]
+
     def test_no_op_update_of_our_resources_skips_the_webhook(self):
         ask = SimulatedRequest(
             ALICE,
@@ -772,14 +791,14 @@ class TestOurCustomResources:
     @pytest.mark.parametrize(
         ("user", "level", "entries"),
         [
-            (ALICE, "Agents", []),
+            (ALICE, "Agents", ["removals"]),
             (ALICE, "People", ["own"]),
-            (DEPLOYER, "People", []),
+            (DEPLOYER, "People", ["removals"]),
             (DEPLOYER, "Everyone", ["own"]),
             (COLLECTOR, "Everyone", []),
         ],
     )
-    def test_deleting_an_environment_reaches_the_webhook_for_the_users_that_it_restricts(
+    def test_deleting_an_environment_fails_closed_for_the_users_that_it_restricts(
         self, user, level, entries
     ):
         ask = build_delete_request(
@@ -787,39 +806,28 @@ class TestOurCustomResources:
         )
         assert list_called_webhooks(find_webhook_configuration(), ask) == entries
 
-    def test_strictest_environment_decides_whose_agent_identity_deletions_reach_the_webhook(self):
+    def test_strictest_environment_decides_whose_agent_identity_deletions_fail_closed(self):
         old = build_object(spec={})
         assert list_called_webhooks(
             find_webhook_configuration(),
             build_delete_request(ALICE, "agentidentities", old, group=GROUP),
         ) == ["own"]
-        assert (
-            list_called_webhooks(
-                find_webhook_configuration(AGENTS_ONLY),
-                build_delete_request(ALICE, "agentidentities", old, group=GROUP),
-            )
-            == []
-        )
+        assert list_called_webhooks(
+            find_webhook_configuration(AGENTS_ONLY),
+            build_delete_request(ALICE, "agentidentities", old, group=GROUP),
+        ) == ["removals"]
         assert list_called_webhooks(
             find_webhook_configuration(AGENTS_AND_PEOPLE),
             build_delete_request(ALICE, "agentidentities", old, group=GROUP),
         ) == ["own"]
-        assert (
-            list_called_webhooks(
-                find_webhook_configuration(AGENTS_AND_PEOPLE),
-                build_delete_request(DEPLOYER, "agentidentities", old, group=GROUP),
-            )
-            == []
-        )
+        assert list_called_webhooks(
+            find_webhook_configuration(AGENTS_AND_PEOPLE),
+            build_delete_request(DEPLOYER, "agentidentities", old, group=GROUP),
+        ) == ["removals"]
 
-    def test_person_deleting_a_reviewer_skips_the_webhook(self):
-        assert (
-            list_called_webhooks(
-                find_webhook_configuration(),
-                build_delete_request(ALICE, "reviewers", build_object(spec={}), group=GROUP),
-            )
-            == []
-        )
+    def test_person_deleting_a_reviewer_is_only_logged_in_any_environment(self):
+        ask = build_delete_request(ALICE, "reviewers", build_object(spec={}), group=GROUP)
+        assert list_called_webhooks(find_webhook_configuration(), ask) == ["removals"]
 
     @pytest.mark.parametrize("user", [ALICE, KIRO, DEPLOYER, COLLECTOR])
     def test_every_new_approval_reaches_the_webhook(self, user):

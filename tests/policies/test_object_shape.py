@@ -36,10 +36,10 @@ def test_only_the_warning_policy_fails_open():
 
 def test_webhook_entries_fail_closed_and_set_every_defaulted_field():
     for entry in find_webhook_configuration().body["webhooks"]:
-        in_kube_system = entry["name"].startswith("agents-scaling-system.")
-        fails_open = in_kube_system or entry["name"].startswith("revocations.")
+        gives_up_early = entry["name"].startswith(("agents-scaling-system.", "removals."))
+        fails_open = gives_up_early or entry["name"].startswith("revocations.")
         assert entry["failurePolicy"] == ("Ignore" if fails_open else "Fail")
-        seconds = 3 if in_kube_system or entry["name"].startswith("heartbeat.") else 10
+        seconds = 3 if gives_up_early or entry["name"].startswith("heartbeat.") else 10
         assert (entry["sideEffects"], entry["timeoutSeconds"], entry["matchPolicy"]) == (
             "NoneOnDryRun",
             seconds,

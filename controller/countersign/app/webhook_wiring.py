@@ -42,6 +42,7 @@ from countersign.webhook.routes import (
     build_decision_router,
     build_heartbeat_router,
     build_label_router,
+    build_removal_router,
 )
 from countersign.webhook.write_access import WriteAccessCheck
 
@@ -159,6 +160,7 @@ def build_webhook_app(
             *(router for each in extensions for router in each.routers),
             build_label_router(services.labeller),
             build_heartbeat_router(get_log_failure, list_stopped_watches),
+            build_removal_router(services.context.dependencies),
         ],
         metrics,
         readiness_checks=[services.review.check_readiness, *readiness_checks],

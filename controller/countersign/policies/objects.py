@@ -64,6 +64,8 @@ NAMESPACES: Final = ("namespaces", "namespaces/status", "namespaces/finalize")
 
 VALIDATE_PATH: Final = f"/validate{OUTAGE_HINT_PATH}"
 REVOCATION_PATH: Final = "/validate/revocation"
+# This is not below /validate, where the pods of an earlier release would decide, and might deny.
+REMOVAL_PATH: Final = "/removals"
 
 # A long selector is slow, since the API server validates each name in it whenever it parses it.
 _MAX_SELECTOR_NAMES: Final = 200

@@ -20,7 +20,8 @@ and to check an agent's access for the other routes. docs/architecture.md has a 
 `dependencies.py` defines what the steps do their I/O with, and `metrics.py` has the metrics.
 Optional features add their routes and the history through `extension.py`.
 
-Three files take no part in a decision. `labelling.py` answers /label with the patch that sets our
-labels and annotations. `attempt_log.py` records the writes by agents that need no decision.
+Four files take no part in a decision. `labelling.py` answers /label with the patch that sets our
+labels and annotations. `attempt_log.py` records the writes by agents that need no decision, and
+`removal_log.py` the deletions of our custom resources that need none.
 `apiserver_probe.py` makes the replica unready while the API server does not respond to it.
 """

@@ -52,7 +52,7 @@ class PrometheusMetrics:
         )
         self._unrecorded = Counter(
             "countersign_decisions_unrecorded_total",
-            "Decisions that could not be written to the decision log. All but revocations become denials.",
+            "Decisions that could not be written to the decision log. All but revocations and the deletions that are only logged become denials.",
             registry=self._registry,
         )
         self._unstored = Counter(

@@ -3,7 +3,7 @@
 A route that decides never answers a failure with an allow. A review that is unreadable or exceeds a
 limit gets a 4xx with a short explanation, and a failed decision gets an AdmissionReview with
 `allowed: false`. After an HTTP error, the API server applies the webhook's failure policy, which
-lets labelling and revocations fail open.
+lets labelling, revocations and the logging of removals fail open.
 
 http/review_route.py has the checks that run before these functions. Features add /history,
 three routes for recorded deletions, and /authorize.
@@ -43,9 +43,11 @@ from countersign.http.review_route import (
 )
 from countersign.kube.decoder import Oddity
 from countersign.policies.label_webhook import PATH as LABEL
-from countersign.policies.objects import REVOCATION_PATH
+from countersign.policies.objects import REMOVAL_PATH, REVOCATION_PATH
 from countersign.presentation.printable import sanitize_line
+from countersign.webhook.dependencies import WebhookDependencies
 from countersign.webhook.labelling import Labeller
+from countersign.webhook.removal_log import log_removal
 
 PATH: Final = "/validate"
 DECISION_SECONDS: Final = 8.0
@@ -114,6 +116,19 @@ def build_label_router(labeller: Labeller) -> APIRouter:
     async def label(request: HttpRequest) -> Response:
         """Set our labels, on clusters without a MutatingAdmissionPolicy."""
         return await labeller.handle_admission_review(await request.body())
+
+    return router
+
+
+def build_removal_router(dependencies: WebhookDependencies) -> APIRouter:
+    router = create_admission_review_router()
+
+    @router.post(REMOVAL_PATH)
+    async def answer_removal(request: HttpRequest) -> Response:
+        """Log the deletion of one of our custom resources that needs no approval, and allow it."""
+        review = decode_admission_review(await request.body())
+        answer = log_removal(dependencies, review)
+        return HttpReply(HTTPStatus.OK, encode_admission_response(review.uid, answer))
 
     return router
 

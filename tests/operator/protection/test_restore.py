@@ -183,6 +183,7 @@ class TestMutatedWrites:
         ]
         assert open_ones == [
             "agents-scaling-system.kube-countersign.dev",
+            "removals.kube-countersign.dev",
             "revocations.kube-countersign.dev",
         ]
 

@@ -155,7 +155,7 @@ def test_only_webhooks_that_the_operator_generated_as_fail_open_may_fail_open():
         "own-trial",
     )
     assert sorted(open_ones) == sorted(
-        f"{name}.{GROUP}" for name in ("agents-scaling-system", "revocations", *trials)
+        f"{name}.{GROUP}" for name in ("agents-scaling-system", "removals", "revocations", *trials)
     )
     assert get_denials_for_operator_write(tree, built=tried) == []
     tree["webhooks"][0]["failurePolicy"] = "Ignore"

@@ -5,11 +5,14 @@ from enum import StrEnum
 from typing import Final
 
 from countersign.api.log_segment import SEGMENT_BYTES
+from countersign.api.names import GROUP
 from countersign.api.outcomes import COUNTED
 from countersign.decision.response import Reason
+from countersign.kube.document import get_string
 
 _USES: Final = frozenset({Reason.APPROVED, Reason.COVERED, Reason.CONFIRMED, Reason.HAS_ACCESS})
 _MAX_BREAK_GLASS_DECISIONS: Final = 200
+_MAX_REMOVALS: Final = 200
 _MAX_REMEMBERED: Final = 10_000
 _REMEMBER_SECONDS: Final = 24 * 3600
 
@@ -55,6 +58,8 @@ class ReservedRecords:
             return self._count(use, now) == 1
         if reason == Reason.GLASS_BROKEN:
             return self._count(reason, now) <= _MAX_BREAK_GLASS_DECISIONS
+        if record.get("operation") == "DELETE" and get_string(record, "target", "group") == GROUP:
+            return self._count("removal", now) <= _MAX_REMOVALS
         return False
 
     def _count(self, fact: Hashable, now: float) -> int:

@@ -1,6 +1,7 @@
 """The webhook entries for Countersign's own custom resources."""
 
 from collections.abc import Sequence
+from typing import Final
 
 from countersign.api.names import GROUP, HEARTBEAT
 from countersign.api.types import Mode, ProtectedEnvironment, ProtectFrom
@@ -10,6 +11,7 @@ from countersign.policies.matching import build_is_human_cel
 from countersign.policies.objects import (
     OWN_KINDS,
     RELEVANT_CHANGE_CONDITION_NAME,
+    REMOVAL_PATH,
     REVOCATION_PATH,
     ClusterConfig,
     ResourceRule,
@@ -24,8 +26,14 @@ from countersign.policies.revocations import (
 )
 from countersign.policies.shards import AgentShard
 from countersign.policies.suspension_access import ENDS_SUSPENSION
-from countersign.policies.webhooks.entry import build_webhook_entry, exclude_builtin_controllers
+from countersign.policies.webhooks.entry import (
+    build_webhook_entry,
+    exclude_agents,
+    exclude_builtin_controllers,
+)
 from countersign.policies.webhooks.non_agents import PROTECTED_FROM_PEOPLE
+
+_IS_DRY_RUN: Final = "request.?dryRun.orValue(false)"
 
 
 def build_custom_resource_webhooks(
@@ -36,6 +44,7 @@ def build_custom_resource_webhooks(
     is_rejection = build_is_small_rejection_cel(cluster_config, agent_shards)
     return [
         *_build_config_resource_webhooks(cluster_config, environments),
+        _build_removal_webhook(cluster_config, agent_shards, environments),
         _build_approval_webhook(cluster_config, is_rejection),
         _build_revocation_webhook(cluster_config, is_rejection),
         _build_heartbeat_webhook(cluster_config),
@@ -67,10 +76,7 @@ def _build_config_resource_webhooks(
         build_named_match_condition(RELEVANT_CHANGE_CONDITION_NAME, needs_review),
     ]
     entries = [build_webhook_entry(cluster_config, "own", [writes, deletions], conditions)]
-    if any(
-        environment.mode is Mode.AUDIT and environment.protect_from in PROTECTED_FROM_PEOPLE
-        for environment in environments
-    ):
+    if _is_any_audited_for_people(environments):
         audit_only = build_named_match_condition(
             "held-by-a-trial-alone", join_with_and(audited, negate(enforced))
         )
@@ -81,6 +87,36 @@ def _build_config_resource_webhooks(
             )
         )
     return entries
+
+
+def _is_any_audited_for_people(environments: Sequence[ProtectedEnvironment]) -> bool:
+    return any(
+        environment.mode is Mode.AUDIT and environment.protect_from in PROTECTED_FROM_PEOPLE
+        for environment in environments
+    )
+
+
+def _build_removal_webhook(
+    cluster_config: ClusterConfig,
+    agent_shards: Sequence[AgentShard],
+    environments: Sequence[ProtectedEnvironment],
+) -> Json:
+    """Matches the deletions that `own` and `own-trial` leave out. The webhook only logs them."""
+    matches_own = _build_protected_deletion_cel(environments, Mode.ENFORCE)
+    matches_own_trial = FALSE
+    if _is_any_audited_for_people(environments):
+        matches_own_trial = _build_protected_deletion_cel(environments, Mode.AUDIT)
+    is_left_out = join_with_or(_IS_DRY_RUN, matches_own, matches_own_trial)
+    conditions = [
+        exclude_builtin_controllers(),
+        *exclude_agents(agent_shards),
+        build_named_match_condition("needs-only-a-record", negate(is_left_out)),
+    ]
+    rule = ResourceRule(GROUP, OWN_KINDS, ["DELETE"], "Cluster")
+    return {
+        **build_webhook_entry(cluster_config, "removals", [rule], conditions, fail_open=True),
+        "clientConfig": build_client_config(cluster_config, REMOVAL_PATH),
+    }
 
 
 def _build_spec_changed_cel() -> str:
@@ -152,7 +188,7 @@ def _build_heartbeat_webhook(cluster_config: ClusterConfig) -> Json:
     operator/webhook_probe.py sends them.
     """
     is_heartbeat = join_with_and(
-        "request.?dryRun.orValue(false)",
+        _IS_DRY_RUN,
         f"request.userInfo.username == {quote_string(cluster_config.operator_username)}",
     )
     entry = build_webhook_entry(
