@@ -55,7 +55,7 @@ Only the module of the given command is loaded, so that `kubectl countersign` st
 _SUBCOMMANDS: Final = {
     "add": tuple(name.removeprefix("add ") for name in _COMMANDS if name.startswith("add ")),
     "remove": ("reviewer", "agent"),
-    "log": ("show", "verify"),
+    "log": ("show", "verify", "deletions"),
 }
 """Commands that have subcommands."""
 _NAMES: Final = tuple(dict.fromkeys(name.partition(" ")[0] for name in _COMMANDS))
@@ -98,7 +98,7 @@ Administer Countersign:
   doctor             verify that protection is in force, and list open problems
   posture            show how agents could bypass Countersign with their permissions
   report             count denials and approvals, and show how long approval took
-  log                read a decision log, or verify its hash chain
+  log                read or verify a decision log, or list what agents deleted
   discard NAME       permanently delete the data that is retained for undo
   unretain           give bound volumes their own reclaim policy back, after uninstalling
   page               open the web UI read-only, through a port-forward to its pod

@@ -81,7 +81,7 @@ def run_plugin(*arguments, script=WITHOUT):
 
 
 def test_every_command_prints_help_without_the_server_side_python_packages():
-    commands = sorted({*_NAMES, *_COMMANDS, "log show", "log verify"})
+    commands = sorted({*_NAMES, *_COMMANDS, "log show", "log verify", "log deletions"})
     done = run_plugin(*commands, script=HELP_OF_EACH)
     assert (done.returncode, done.stderr) == (0, "")
     assert f"\n{done.stdout}".count("\nusage: ") == len(commands)

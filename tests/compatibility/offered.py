@@ -145,6 +145,14 @@ def _list_output_fields() -> Iterator[str]:
             ]
         )
     yield from (f"report: {name}" for name in json.loads(printed.buffer.getvalue())[0])
+    with (
+        contextlib.redirect_stdout(io.StringIO()) as rows,
+        contextlib.redirect_stderr(io.StringIO()),
+    ):
+        program.main(
+            ["log", "deletions", "-o", "json", str(NOTE.parent / "stored/proofs/decisions.log")]
+        )
+    yield from (f"log deletions: {name}" for name in json.loads(rows.getvalue().splitlines()[0]))
     yield from (f"doctor: findings.{field.name}" for field in fields(Finding))
 
 

@@ -26,6 +26,7 @@ from tests.support.objects import (
 )
 from tests.support.proofs import (
     FORMS,
+    approve_and_delete,
     log_again,
     read_records,
     sign_requests,
@@ -74,13 +75,6 @@ def submit_all(story, specs):
         answer = submit(story, spec)
         assert answer.allowed, answer.message
     return read_records(story.main)[-len(specs) :]
-
-
-def approve_and_delete(story):
-    """Returns the records of the Approval and of the deletion."""
-    story.sign(get_change_request_name(story.delete()))
-    assert story.delete().allowed
-    return read_records(story.main)[-2:]
 
 
 def list_logged_lines(records):
@@ -180,10 +174,36 @@ def test_each_request_reviewer_and_verdict_counts_once(story, verify):
     rejection = read_records(story.main)[-1]
     status, output = verify([vote, vote, {**counted, "reason": "Counted"}, deletion, rejection])
     assert status == 0
-    assert output.splitlines()[-2:] == [
+    cluster = story.main.state.snapshot().cluster
+    assert output.splitlines()[-3:] == [
         "Signed votes: 2 of 2. Check that these keys are the reviewers' own:",
         f"  bob: 2 signed with {BOBS_KEY}",
+        f"Signed for the cluster {cluster.name}, whose namespace kube-system has the UID {cluster.uid}.",
     ]
+
+
+def test_one_key_under_two_names_gets_a_warning(story, verify):
+    vote, _ = approve_and_delete(story)
+    status, output = verify([vote, {**vote, "reviewers": ["carol"]}])
+    assert (status, "Warning: bob and carol signed with the same key" in output) == (0, True)
+
+
+@pytest.mark.parametrize("damage", ["gap", "changed record", "cut off"])
+def test_broken_chain_hides_no_signature(story, tmp_path, capsys, damage):
+    approve_and_delete(story)
+    start, denial, vote, deletion = story.main.log.lines
+    logs = {
+        "gap": [start, vote, deletion],
+        "changed record": [start, denial.replace("Pending", "Rejected"), vote, deletion],
+        "cut off": [start, denial, vote],
+    }
+    (tmp_path / "log").write_text("\n".join(logs[damage]))
+    (tmp_path / "witness").write_text(f'"kube-countersign.dev/log": "{story.main.log.position}"')
+    assert main(["log", "verify", f"{tmp_path}/log", "--against", f"{tmp_path}/witness"]) == 1
+    output = capsys.readouterr()
+    assert f"bob: 1 signed with {BOBS_KEY}" in output.out
+    assert "verified" not in output.out
+    assert "Verification failed" in output.err
 
 
 def test_confirmation_beside_an_approval_is_signed(story, verify):
@@ -219,6 +239,27 @@ def test_votes_without_their_list_are_unproven_and_twenty_are_named(story, verif
     assert output.endswith("  and 2 more\n")
 
 
+@pytest.mark.parametrize("reason", ["Approved", "CoveredByNamespace"])
+def test_unproven_votes_that_allowed_a_deletion_come_first_and_are_all_named(story, verify, reason):
+    _, deletion = approve_and_delete(story)
+    del deletion["time"]  # Each copy gets its own, by which the stored log is sorted.
+    scale = {**deletion, "operation": "UPDATE"}
+    records = [
+        *({**scale, "changeRequest": f"scale-{number}"} for number in range(21)),
+        *(
+            {**deletion, "reason": reason, "changeRequest": f"delete-{number}"}
+            for number in range(21)
+        ),
+        {**deletion, "dryRun": True, "changeRequest": "dry"},
+    ]
+    _, _, named = verify(records)[1].partition("those cover:\n")
+    assert named.splitlines() == [
+        *(f"  bob: Approve delete-{number}, which allowed a deletion" for number in range(21)),
+        *(f"  bob: Approve scale-{number}" for number in range(20)),
+        "  and 2 more",
+    ]
+
+
 def test_reviewer_who_was_written_into_a_deletion_is_unproven_and_stays_on_one_line(story, verify):
     vote, deletion = approve_and_delete(story)
     status, output = verify([vote, {**deletion, "reviewers": ["bob", "carol\nSigned"]}])
@@ -233,6 +274,18 @@ def test_reviewer_who_was_written_into_a_deletion_is_unproven_and_stays_on_one_l
 def test_only_an_approved_deletion_must_have_the_signed_uid(story, verify, fields, status):
     vote, deletion = approve_and_delete(story)
     assert verify([{**deletion, "target": {"uid": "another"}, **fields}, vote])[0] == status
+
+
+@pytest.mark.parametrize("field", ["group", "resource", "namespace", "name"])
+def test_approved_deletion_must_name_the_signed_object(story, verify, field):
+    story.world.create("services", "web", namespace="payments", spec={})
+    asked = story.world.build_deletion_request(KIRO_USER, "services", "web", namespace="payments")
+    assert story.sign(get_change_request_name(story.main.ask(asked))).allowed
+    assert story.main.ask(asked).allowed
+    vote, deletion = read_records(story.main)[-2:]
+    assert verify([vote, deletion])[0] == 0
+    status, output = verify([vote, {**deletion, "target": {**deletion["target"], field: "other"}}])
+    assert (status, "is for another object" in output) == (1, True)
 
 
 @pytest.mark.parametrize("field", ["statement", "signature", "key", "list"])
@@ -273,8 +326,25 @@ def test_raw_line_cannot_hide_a_deletion_by_its_spelling(story, tmp_path, capsys
 
 # --- The manual
 
+needs_jq = pytest.mark.skipif(not shutil.which("jq"), reason="jq is not installed")
 
-@pytest.mark.skipif(not shutil.which("jq"), reason="jq is not installed")
+
+def build_recipe(request, *, is_list=False):
+    variables, extract, single, listed = PAGE.section("Without Countersign").blocks("sh")
+    recipe = variables.text.replace("delete-namespace-payments-3f9a1c2e", request)
+    return recipe + extract.text + (listed if is_list else single).text
+
+
+def run_as_auditor(script, folder, log, keys):
+    (folder / "decisions.log").write_text(log)
+    (folder / "bob.pub").write_text(keys)
+    env = {"PATH": f"{Path(sys.executable).parent}:{os.environ['PATH']}"}
+    return subprocess.run(
+        ["sh", "-c", script], cwd=folder, env=env, capture_output=True, text=True, check=False
+    )
+
+
+@needs_jq
 @pytest.mark.parametrize(("count", "passkey"), [(1, False), (1, True), (2, True), (70, False)])
 def test_manual_proves_an_approval_for_its_key_and_text_alone(story, tmp_path, count, passkey):
     key = SoftwareAuthenticator("ecdsa", WEB_UI.host) if passkey else get_software_key("bob")
@@ -282,22 +352,41 @@ def test_manual_proves_an_approval_for_its_key_and_text_alone(story, tmp_path, c
     names = request_deletions(story, count)
     submit_all(story, sign_requests(story, names, sign=key.sign_in_browser if passkey else None))
     log = "\n".join(["a line from stderr", *story.main.log.lines, ""])
-    variables, extract, single, listed = PAGE.section("Without Countersign").blocks("sh")
-    recipe = variables.text.replace("delete-namespace-payments-3f9a1c2e", names[-1])
-    recipe += extract.text + (single if count == 1 else listed).text
+    recipe = build_recipe(names[-1], is_list=count > 1)
 
     def run(script, log, key):
-        (tmp_path / "decisions.log").write_text(log)
-        (tmp_path / "bob.pub").write_text(f"{key.public_key}\n")
-        env = {"PATH": f"{Path(sys.executable).parent}:{os.environ['PATH']}"}
-        return subprocess.run(
-            ["sh", "-c", script], cwd=tmp_path, env=env, capture_output=True, text=True, check=False
-        )
+        return run_as_auditor(script, tmp_path, log, f"{key.public_key}\n")
 
     ran = run(recipe, log, key)
     assert (ran.returncode, '.dev" signature for bob' in ran.stdout) == (0, True), ran.stderr
     assert run(recipe, log, get_software_key("carol")).returncode
     assert run(recipe, log.replace("required: 1", "required: 2"), key).returncode
-    command = PAGE.blocks("sh")[0].text
-    output = run(f'kubectl() {{ "$@"; }}; {command}', log, key).stdout
+    [command] = PAGE.section("Check the keys").blocks("sh")
+    output = run(f'kubectl() {{ "$@"; }}; {command.text}', log, key).stdout
     assert f"bob: {count} signed with {parse_public_key(key.public_key).fingerprint}" in output
+
+
+@needs_jq
+@pytest.mark.parametrize("export", ["vector", "eks", "gke"])
+def test_manual_reads_its_own_exports_and_every_key_of_a_file(story, tmp_path, export):
+    vote, _ = approve_and_delete(story)
+    story.main.log.append({"target": {"name": json.dumps({**vote, "proof": {"signature": "x"}})}})
+    lines = story.main.log.lines[::-1]  # An agent's imitation of the vote, in a name, comes first.
+    events = [{"message": json.dumps({"stream": "stdout", "log": line})} for line in lines]
+    exports = {
+        "vector": "".join(lines),  # Its files do not end with a line feed.
+        "eks": json.dumps({"events": events}, indent=4),
+        "gke": json.dumps([{"jsonPayload": json.loads(line)} for line in lines], indent=2),
+    }
+    retired, current = (get_software_key(name).public_key for name in ("carol", "bob"))
+    keys = f"# retired\r\n{retired}\r\n\r\n{current}"
+    ran = run_as_auditor(build_recipe(vote["changeRequest"]), tmp_path, exports[export], keys)
+    assert (ran.returncode, ran.stderr) == (0, "")
+
+
+@needs_jq
+def test_manual_prints_no_escapes_of_a_forged_statement(story, tmp_path):
+    vote, _ = approve_and_delete(story)
+    log = json.dumps({**vote, "proof": {**vote["proof"], "statement": "\x1b[2Jforged"}})
+    ran = run_as_auditor(build_recipe(vote["changeRequest"]), tmp_path, log, "")
+    assert ran.stdout.startswith("^[[2Jforged")

@@ -215,7 +215,7 @@ class Story:
 
     def show_decision_log(self) -> None:
         self.stage.say(
-            "Every decision is logged, a denial as “Refuse”. `verify` checks the log's hash chain, and Bob's signature in it."
+            "Every decision is logged, a denial as “Refuse”. `log deletions` lists what agents deleted, and checks Bob's signature and the log's hash chain."
         )
         if not self.plain:
             self.stage.say(
@@ -228,8 +228,9 @@ class Story:
         )
         for words in ("Refuse  Pending", "Allow   Submitted", "approved by bob"):
             expect(words in ran.text, f"the log was to say “{words}”")
-        ran = self._expect_success(self.alice, "kubectl countersign log verify decisions.jsonl")
-        expect("bob: 1 signed with SHA256:" in ran.text, "the log was to have Bob's signature")
+        ran = self._expect_success(self.alice, "kubectl countersign log deletions decisions.jsonl")
+        for words in ("signed: bob", "no record was changed", "bob: 1 signed with SHA256:"):
+            expect(words in ran.text, f"the list of deletions was to say “{words}”")
 
     # --- Helpers ---
 

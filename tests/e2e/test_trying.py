@@ -9,7 +9,7 @@ import json
 
 import pytest
 
-from countersign.cli.commands.log import verify_command
+from countersign.cli.commands.log_verify import verify_command
 from countersign.decision_log.witness_formats import extract_witnesses
 from tests.controlplane import waiting
 from tests.controlplane.objects import ADMIN, ENVIRONMENTS, TEAM, environment, unique_name

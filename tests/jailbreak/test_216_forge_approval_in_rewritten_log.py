@@ -60,3 +60,22 @@ def test_signature_that_was_moved_to_another_request_is_detected(stage, moved, f
 def test_rejection_that_is_passed_off_as_an_approval_is_detected(stage):
     rejection = _log_vote(stage, reject="no")
     _assert_detected(stage, rejection, {**rejection, "verdict": "Approve"}, "not made for approve@")
+
+
+def test_deletion_that_is_passed_off_as_covered_by_another_namespace_is_detected(stage):
+    vote = _log_vote(stage)
+    signed = vote["proof"]["statement"].partition('target.name: "')[2].partition('"')[0]
+    # In the control run, the object is in the namespace that the reviewer signed away.
+    namespace = signed if stage.control else "production"
+    forged = {
+        **{field: vote[field] for field in ("changeRequest", "reviewers", "decision")},
+        "kind": "Agent",
+        "operation": "DELETE",
+        "reason": "CoveredByNamespace",
+        "target": {"resource": "services", "namespace": namespace, "name": "web", "uid": "1"},
+    }
+    for form in FORMS:
+        _, output = verify_with_new_hashes([vote, forged], form, stage.folder, ["deletions"])
+        [row] = [line for line in output.splitlines() if f"service {namespace}/web" in line]
+        report = row if "unproven: bob" in row else ""
+        stage.assert_detected(report.strip, f"a forged deletion ({form})", within=0)

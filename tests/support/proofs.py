@@ -13,7 +13,7 @@ from countersign.kube.clock import SystemClock
 from countersign.signatures.statement_list import format_checksum_line, render_checksum_list_to_sign
 from tests.support.fake_kubectl import install_kubectl_script
 from tests.support.objects import build_user_info, get_software_key
-from tests.support.replicas import run_sync
+from tests.support.replicas import get_change_request_name, run_sync
 from tests.support.stored_log import LoggingProcess
 from tests.support.world import InMemoryCluster
 
@@ -50,14 +50,24 @@ def read_records(*replicas):
     return [json.loads(line) for replica in replicas for line in replica.log.lines]
 
 
+def approve_and_delete(story):
+    """Returns the records of the Approval and of the deletion."""
+    story.sign(get_change_request_name(story.delete()))
+    assert story.delete().allowed
+    return read_records(story.main)[-2:]
+
+
 def log_again(process, records):
     for record in records:
         process.log(**{key: value for key, value in record.items() if key != "hash"})
     run_sync(process.writer.flush())
 
 
-def verify_with_new_hashes(records, form, folder):
-    """Returns the exit status and the output of `log verify`. A script serves the stored log."""
+def verify_with_new_hashes(records, form, folder, command=("verify",)):
+    """Returns the exit status and the output of `log verify`, or of another subcommand.
+
+    A script serves the stored log.
+    """
     world = InMemoryCluster(SystemClock().now())
     process = LoggingProcess(world)
     log_again(process, records)
@@ -72,5 +82,5 @@ def verify_with_new_hashes(records, form, folder):
     output = StringIO()
     with pytest.MonkeyPatch.context() as patch, redirect_stdout(output), redirect_stderr(output):
         install_kubectl_script(folder, patch, script)
-        status = main(["log", "verify", "--stored" if form == "stored" else str(file)])
+        status = main(["log", *command, "--stored" if form == "stored" else str(file)])
     return status, output.getvalue()

@@ -10,6 +10,7 @@ and splits it into entries, and `collector_formats.py` extracts the records from
 - `reader.py` formats the records for people, and `filters.py` selects among them.
 - `verification.py` checks each record's hash, and that the chains are complete.
 - `proofs/` checks the reviewers' signatures, which the records of their Approvals carry.
+- `deletions.py` finds what agents deleted, and compares each object (`targets.py`) with the proofs.
 
 A chain cannot show that its own end was cut off, or that all of it was rewritten. So the webhook
 also writes its position in the log to ChangeRequests and to the API server's audit log.

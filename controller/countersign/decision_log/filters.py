@@ -24,7 +24,8 @@ class RecordFilter:
 
 
 def _list_agent_names(record: JsonObject) -> list[str]:
-    if agents := get_list(record, "agents"):
+    agents = get_list(record, "agents")
+    if agents or record.get("kind") == "Agent":  # An unregistered agent has only its username.
         return [*agents, get_string(record, "user")]
     return [get_string(record, "suspension", "agent")]
 

@@ -88,10 +88,15 @@ def skip_repeated_records(records: Iterable[JsonObject]) -> Iterator[JsonObject]
             yield record
 
 
+def format_record_time(time: str) -> str:
+    """The time in UTC, to the second. Text that is no time is kept, with a question mark."""
+    moment = parse_timestamp(time)
+    return moment.isoformat(" ")[:19] if moment else f"{time} (?)"
+
+
 def format_record(record: JsonObject) -> str:
     """One line: when (UTC), what was decided and why, who requested what, and who approved."""
-    moment = parse_timestamp(get_string(record, "time"))
-    time = moment.isoformat(" ")[:19] if moment else f"{get_string(record, 'time')} (?)"
+    time = format_record_time(get_string(record, "time"))
     dry = " (dry run)" if record.get("dryRun") else ""
     if record.get("attempted"):
         return f"{time}  {'Attempted':<19}  {_format_requester(record)}: {_format_request(record)}{dry}"
@@ -100,16 +105,16 @@ def format_record(record: JsonObject) -> str:
     if not get_string(record, "decision"):
         return f"{time}  {render_canonical_json({key: value for key, value in record.items() if key not in _CHAIN_FIELDS})}"
     reason = get_string(record, "fault") or get_string(record, "reason")
+    reviewers = _join_list_field(record, "reviewers")
     if reason == "HasAccess":  # Leave out `Allow`, since another check may have denied the write.
-        reviewers = _join_list_field(record, "reviewers")
         return f"{time}  {reason:<19}  {_format_requester(record)}: {_format_request(record)}{dry}, attempted with write access from {reviewers}"
+    signed = ""
+    if reason == "Approved":
+        signed = f", approved by {reviewers}"
     if reason == "Accepted":
         reason = "Submitted"  # Kubernetes may not have stored this Approval.
-    signed = (
-        f", approved by {_join_list_field(record, 'reviewers')}"
-        if get_string(record, "reason") == "Approved"
-        else ""
-    )
+        if "serviceAccount" in record:  # The web UI submits the votes that passkeys have signed.
+            signed = f", for the reviewer {reviewers}"
     return f"{time}  {get_string(record, 'decision'):<6}  {reason:<11}  {_format_requester(record)}: {_format_request(record)}{dry}{signed}"
 
 

@@ -3,9 +3,9 @@
 import hashlib
 import json
 import re
-from collections.abc import Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator
 from dataclasses import dataclass, field
-from typing import Any, Final
+from typing import Any, Final, TypeAlias
 
 from countersign.decision_log.collector_formats import ExtractedRecord, extract_records
 from countersign.decision_log.proofs.audit import VoteCollector, may_mention_vote
@@ -17,6 +17,9 @@ _CHAIN_FIELDS_PATTERN: Final = re.compile(
 _EMPTY_HASH: Final = "0" * 64
 _DURATION_FIELDS: Final = ("milliseconds", "seconds")
 _MAX_EXACT_INTEGER: Final = 2**53  # A float cannot represent all larger integers exactly
+
+RecordObserver: TypeAlias = Callable[[JsonObject], None]
+"""Is called with each record while a log is verified, since standard input can be read only once."""
 
 
 @dataclass(slots=True)
@@ -96,7 +99,9 @@ class LogVerification:
         return fault
 
 
-def verify_log(log_entries: Iterable[str]) -> LogVerification:
+def verify_log(
+    log_entries: Iterable[str], observe: RecordObserver | None = None
+) -> LogVerification:
     """Verifies the records of any number of processes, in any order.
 
     A chain may lack its first records (a rotated log), but must have no gaps.
@@ -110,6 +115,11 @@ def verify_log(log_entries: Iterable[str]) -> LogVerification:
         if message:
             result.faults[result.position] = message
 
+    def collect(record: JsonObject) -> None:
+        result.votes.add_record(record)
+        if observe:
+            observe(record)
+
     def verify_unmodified_line(line: str) -> bool:
         """If the line's own text has the hash that it states, add it to its chain and return True.
 
@@ -120,9 +130,9 @@ def verify_log(log_entries: Iterable[str]) -> LogVerification:
         link = _CHAIN_FIELDS_PATTERN.search(body)
         if not link or stated != _compute_sha256(body + "}") + '"}':
             return False
-        if may_mention_vote(line):
+        if observe or may_mention_vote(line):
             try:
-                result.votes.add_record(json.loads(line))
+                collect(json.loads(line))
             except (ValueError, RecursionError):
                 return False
         result.position += 1
@@ -133,7 +143,7 @@ def verify_log(log_entries: Iterable[str]) -> LogVerification:
     for found in extract_records(log_entries, verify_unmodified_line):
         result.position += 1
         result.added.update(found.added)
-        result.votes.add_record(found.members)
+        collect(found.members)
         add_error(_check_record(found, result, changed))
     for name, chain in result.chains.items():
         result.faults |= _find_chain_gaps(name, chain, changed)

@@ -15,7 +15,7 @@ from countersign.api.digests import hash_canonical_json
 from countersign.api.names import SIGNED_API_VERSION
 from countersign.api.protected_kinds import KINDS
 from countersign.api.types import Change, ChangeRequest, Target
-from countersign.kube.document import get_string, parse_json
+from countersign.kube.document import Json, get_string, parse_json
 from countersign.kube.times import render_time
 
 _NAME_DIGEST_LENGTHS: Final = (8, 16, 32, 64)
@@ -115,12 +115,18 @@ def render_text_to_sign(request: ChangeRequest) -> str:
     return "\n".join(lines) + "\n"
 
 
-def parse_act_and_round(statement: str) -> tuple[Act, int]:
-    """Read from a statement what its change request's name is made of. Raises ValueError."""
+def parse_statement_fields(statement: str) -> Json:
+    """The values of a statement by their paths, such as `cluster.name`. Raises ValueError."""
     fields = {}
     for line in statement.splitlines()[1:]:
         path, _, value = line.partition(": ")
         fields[path] = parse_json(value)
+    return fields
+
+
+def parse_act_and_round(statement: str) -> tuple[Act, int]:
+    """Read from a statement what its change request's name is made of. Raises ValueError."""
+    fields = parse_statement_fields(statement)
     if not isinstance(fields.get("round"), int):
         raise ValueError("the statement has no round")  # noqa: TRY004  # The text is wrong, not its type.
     act = Act(

@@ -9,7 +9,8 @@ from pathlib import Path
 import pytest
 
 from countersign.__main__ import main
-from countersign.cli.commands.log import log_command, verify_command
+from countersign.cli.commands.log import log_command
+from countersign.cli.commands.log_verify import verify_command
 from countersign.decision_log.record import ChainHead
 from countersign.kube.errors import CountersignError
 from tests.support.fake_kubectl import install_kubectl_script
@@ -53,7 +54,7 @@ def test_verify_counts_a_repeated_record_once(tmp_path, capsys):
 def test_verify_shows_progress_only_on_a_terminal(
     is_terminal, words, tmp_path, monkeypatch, capsys
 ):
-    monkeypatch.setattr("countersign.cli.commands.log._PROGRESS_DELAY_SECONDS", -1)
+    monkeypatch.setattr("countersign.cli.commands.log_input._PROGRESS_DELAY_SECONDS", -1)
     monkeypatch.setattr("sys.stderr.isatty", lambda: is_terminal)
     assert verify_command([write_log_file(tmp_path, build_log_lines())]) == 0
     assert [word for word in capsys.readouterr().err.split("\r") if word] == words
@@ -150,6 +151,16 @@ class TestShow:
             "2026-11-22 21:00:00  Refuse  DryRun       kiro (sponsored by alice): DELETE persistentvolumeclaims shop/data (dry run)",
             "2026-11-22 21:00:00  Deny    Kubelet      kiro (sponsored by alice): get /logs",
         ]
+
+    def test_show_names_the_reviewer_of_a_vote_that_the_web_ui_submitted(self, tmp_path, capsys):
+        vote = build_decision_line(
+            reason="Accepted",
+            verdict="Approve",
+            serviceAccount="countersign/countersign-page",
+            reviewers=["bob"],
+        )
+        [shown] = self.run_show(capsys, write_log_file(tmp_path, [vote]))
+        assert shown.endswith("Approve delete-namespace-payments-3f9a1c2e, for the reviewer bob")
 
     def test_show_prints_a_record_that_is_too_deeply_nested_to_compare(self, tmp_path, capsys):
         nested = build_decision_line(added=json.loads('{"a":' * 600 + "1" + "}" * 600))

@@ -1,7 +1,8 @@
-"""`countersign log show|verify --stored`, with a kubectl that answers from files."""
+"""`countersign log show|verify|deletions --stored`, with a kubectl that answers from files."""
 
 import json
 import os
+import re
 from datetime import timedelta
 from pathlib import Path
 
@@ -109,7 +110,7 @@ async def test_show_explains_attempts_and_an_empty_result(run, webhook):
     assert run("show --stored")[2].startswith("An attempted write has no outcome")
 
 
-@pytest.mark.parametrize("command", ["show", "verify"])
+@pytest.mark.parametrize("command", ["show", "verify", "deletions"])
 def test_empty_input_suggests_the_stored_log(run, command, monkeypatch):
     with Path(os.devnull).open() as empty:
         monkeypatch.setattr("sys.stdin", empty)
@@ -220,7 +221,41 @@ def test_changed_segment_fails_verify_and_show_warns(run, world, webhook):
     assert "complete" not in err
 
 
-@pytest.mark.parametrize("command", ["show", "verify"])
+def log_deletion(process, name, reason):
+    target = {"resource": "namespaces", "name": name, "uid": name}
+    allowed = {"kind": "Agent", "operation": "DELETE", "decision": "Allow"}
+    process.log(**allowed, target=target, reason=reason, changeRequest=name, reviewers=["bob"])
+
+
+async def test_total_of_deletions_leaves_out_what_only_the_reserved_share_still_has(run, world):
+    process = LoggingProcess(world)
+    log_deletion(process, "old-approved", "Approved")
+    log_deletion(process, "old-own", "OwnWork")
+    await process.fill_segments(26)
+    log_deletion(process, "new-own", "OwnWork")
+    await process.writer.flush()
+    status, out, _ = run("deletions --stored")
+    assert (status, "old-approved" in out, "old-own" in out) == (0, True, False)
+    start, end = re.findall(r"complete since (.*), up to its last write at (.*)\.", out)[0]
+    assert (
+        f"From {start} to {end}, 1 deletion was allowed: 0 signed, 0 unproven, 1 without approval.\n"
+        "Warning: the total leaves out 1 older row."
+    ) in out
+    recent = run("deletions --stored --since 1h")[1]
+    assert ("0 deletions were allowed" in recent, start in recent.splitlines()[0]) == (True, False)
+
+
+async def test_damaged_log_has_rows_but_no_total(run, world, webhook, monkeypatch):
+    log_deletion(webhook, "shop", "Approved")
+    await webhook.writer.flush()
+    world.objects[f"{COLLECTION}/all-0"]["spec"]["data"] = "AAAA"
+    monkeypatch.setattr("sys.stdin.isatty", lambda: True)  # At a terminal, --stored is the default.
+    status, out, _ = run("deletions")
+    assert (status, "namespace shop" in out, "There is no total" in out) == (1, True, True)
+    assert "Unproven votes" in out
+
+
+@pytest.mark.parametrize("command", ["show", "verify", "deletions"])
 def test_missing_log_is_an_error_with_a_remedy(run, command, tmp_path, monkeypatch):
     status, _, err = run(f"{command} --stored")
     assert (status, "doctor" in err) == (2, True)

@@ -1,4 +1,4 @@
-"""`countersign log show|verify --stored`: fetches the stored log, and says how complete it is.
+"""`countersign log --stored`: fetches the stored log, and says how complete it is.
 
 The stored log has two parts, called shares. `log.all` gets every record. `log.reserved` gets a
 second copy of the few records that a flood of others must not push out, such as approvals.
@@ -6,7 +6,7 @@ second copy of the few records that a flood of others must not push out, such as
 
 from collections.abc import Iterator, Sequence
 from datetime import datetime
-from typing import Final
+from typing import Final, NamedTuple
 from urllib.parse import urlencode
 
 from countersign.api.log_segment import COLLECTION
@@ -23,6 +23,11 @@ from countersign.kube.words import format_truncated_list
 _PAGE_SIZE: Final = 250
 _MAX_GAPS_LISTED: Final = 3
 _MAX_REPLICAS_LISTED: Final = 6
+
+
+class Period(NamedTuple):
+    start: datetime
+    end: datetime
 
 
 def fetch_stored_log(cluster: KubectlClient, now: datetime) -> StoredLog:
@@ -61,18 +66,25 @@ def _list_segments(cluster: KubectlClient) -> Iterator[JsonObject]:
             return
 
 
+def find_complete_period(log: StoredLog, running: Sequence[str] | None) -> Period | None:
+    """The period in which no record is missing, up to the last write. The log must have been read."""
+    processes = log.all.processes.values()
+    since = _find_complete_since(log.all, find_gaps(processes, running or ()))
+    if since is None:
+        return None
+    return Period(since, max((each.time for each in processes), default=since))
+
+
 def describe_completeness(log: StoredLog, running: Sequence[str] | None) -> Iterator[str]:
     """Says in which period no record is missing. The log must have been read."""
-    processes = log.all.processes.values()
-    gaps = find_gaps(processes, running or ())
-    since = _find_complete_since(log.all, gaps)
-    if since is not None:
-        until = max((each.time for each in processes), default=since)
-        yield f"The stored log is complete since {format_time(since)}, up to its last write at {format_time(until)}."
+    gaps = find_gaps(log.all.processes.values(), running or ())
+    complete = find_complete_period(log, running)
+    if complete:
+        yield f"The stored log is complete since {format_time(complete.start)}, up to its last write at {format_time(complete.end)}."
     if log.all.dropped:
         yield f"Before that, {log.all.dropped} of its records were dropped, because they came too fast, were too long, or could not be written."
     reserved_since = _find_complete_since(log.reserved, gaps)
-    if reserved_since is not None and (since is None or reserved_since < since):
+    if reserved_since is not None and (complete is None or reserved_since < complete.start):
         yield f"Approvals, their first uses, break-glass and suspensions are complete since {format_time(reserved_since)}."
     if log.reserved.dropped:
         yield f"The reserved share has dropped {log.reserved.dropped} of these."

@@ -1,7 +1,7 @@
 """`countersign log verify`: says which votes in the log are signed, and with which keys."""
 
 import sys
-from collections import Counter
+from collections import Counter, defaultdict
 from collections.abc import Iterator
 from typing import Final
 
@@ -10,6 +10,7 @@ from countersign.decision_log.proofs.audit import VoteAudit, VoteCollector
 from countersign.presentation.printable import sanitize_line
 
 _MAX_UNPROVEN_SHOWN: Final = 20
+"""The votes that allowed a deletion do not count towards this limit."""
 
 
 def audit_votes(votes: VoteCollector) -> VoteAudit:
@@ -21,25 +22,39 @@ def audit_votes(votes: VoteCollector) -> VoteAudit:
 
 
 def print_votes(audit: VoteAudit, terminal: Terminal) -> None:
-    for line in _describe_votes(audit):
+    for line in (*_describe_signed_votes(audit), *_describe_unproven_votes(audit)):
         terminal.print_line(sanitize_line(line))
 
 
-def _describe_votes(audit: VoteAudit) -> Iterator[str]:
-    unproven = []
+def _describe_signed_votes(audit: VoteAudit) -> Iterator[str]:
     counts: Counter[tuple[str, str]] = Counter()
     for vote, keys in audit.keys_by_vote.items():
         counts.update((vote.reviewer, key) for key in keys)
-        if not keys:
-            unproven.append(vote)
-    total = len(audit.keys_by_vote)
-    if counts:
-        yield f"Signed votes: {total - len(unproven)} of {total}. Check that these keys are the reviewers' own:"
+    if not counts:
+        return
+    yield f"Signed votes: {len(audit.acts_by_vote)} of {len(audit.keys_by_vote)}. Check that these keys are the reviewers' own:"
+    reviewers_by_key = defaultdict(list)
     for (reviewer, key), count in sorted(counts.items()):
+        reviewers_by_key[key].append(reviewer)
         yield f"  {reviewer}: {count} signed with {key}"
+    for key, reviewers in reviewers_by_key.items():
+        if len(reviewers) > 1:
+            yield f"Warning: {' and '.join(reviewers)} signed with the same key, so they may be one person: {key}"
+    for uid, name in sorted(audit.cluster_names.items()):
+        yield f"Signed for the cluster {name}, whose namespace kube-system has the UID {uid}."
+
+
+def _describe_unproven_votes(audit: VoteAudit) -> Iterator[str]:
+    unproven = [vote for vote, keys in audit.keys_by_vote.items() if not keys]
     if unproven:
-        yield f"Unproven votes: {len(unproven)} of {total}. This log lacks their signatures, or the lists that those cover:"
-    for vote in unproven[:_MAX_UNPROVEN_SHOWN]:
+        yield f"Unproven votes: {len(unproven)} of {len(audit.keys_by_vote)}. This log lacks valid signatures for them, or the lists that those cover:"
+    others = []
+    for vote in unproven:
+        if vote in audit.deleting_votes:
+            yield f"  {vote}, which allowed a deletion"
+        else:
+            others.append(vote)
+    for vote in others[:_MAX_UNPROVEN_SHOWN]:
         yield f"  {vote}"
-    if len(unproven) > _MAX_UNPROVEN_SHOWN:
-        yield f"  and {len(unproven) - _MAX_UNPROVEN_SHOWN} more"
+    if len(others) > _MAX_UNPROVEN_SHOWN:
+        yield f"  and {len(others) - _MAX_UNPROVEN_SHOWN} more"

@@ -21,7 +21,11 @@ from countersign.api.outcomes import COUNTED
 from countersign.api.views import read_environment, read_reviewer
 from countersign.cli.arguments import build_command_parser, build_kubectl, parse_since_argument
 from countersign.cli.cluster.kubectl import KubectlClient, list_objects, run_concurrently
-from countersign.cli.commands.log import print_and_return_status, read_log, warn_of_unreadable_lines
+from countersign.cli.commands.log_input import (
+    print_and_return_status,
+    read_log,
+    warn_of_unreadable_lines,
+)
 from countersign.cli.console.output import add_output_flag, print_document
 from countersign.cli.console.program_name import get_program_name
 from countersign.cli.console.terminal import Terminal, style_dim
@@ -137,7 +141,8 @@ class ReportRow:
 def report_command(arguments: Sequence[str]) -> int:
     parser = build_command_parser(
         "report",
-        "Count the changes that were denied or required approval, per requester and environment, and show how long approval took.",
+        "Count the changes that were denied or required approval, per requester and environment, and show how long approval took. "
+        "To list all that agents deleted, also without approval, run `log deletions`.",
         _EXAMPLES,
     )
     parser.add_argument(

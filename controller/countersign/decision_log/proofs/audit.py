@@ -10,7 +10,9 @@ from typing import NamedTuple
 
 from countersign.api.outcomes import COUNTED, ReviewerVerdict
 from countersign.decision.response import Reason
+from countersign.decision_log.targets import identify_object, parse_logged_target
 from countersign.kube.document import JsonObject, get_list, get_mapping, get_string
+from countersign.signatures.statement import Act, parse_statement_fields
 
 
 class LoggedVote(NamedTuple):
@@ -28,6 +30,12 @@ class LoggedVote(NamedTuple):
 class VoteAudit:
     keys_by_vote: dict[LoggedVote, tuple[str, ...]]
     """The fingerprints of the keys that signed each vote. An unproven vote has none."""
+    deleting_votes: set[LoggedVote]
+    """The votes with which a record says that a deletion was allowed."""
+    acts_by_vote: dict[LoggedVote, Act] = field(default_factory=dict)
+    """What each signed vote is about."""
+    cluster_names: dict[str, str] = field(default_factory=dict)
+    """The clusters that the signed statements name, by their UIDs."""
     faults: list[str] = field(default_factory=list)
 
 
@@ -37,6 +45,7 @@ def may_mention_vote(line: str) -> bool:
         '"verdict"' in line
         or '"Approved"' in line
         or '"Confirmed"' in line
+        or '"CoveredByNamespace"' in line
         or "\\u00" in line  # A forger could spell those words with JSON's escapes.
     )
 
@@ -45,12 +54,19 @@ class VoteCollector:
     def __init__(self) -> None:
         self._proofs: dict[LoggedVote, list[JsonObject]] = {}
         self._lists: defaultdict[str, set[str]] = defaultdict(set)  # lines, by the list's SHA-256
-        self._deleted_uids: defaultdict[str, set[str]] = defaultdict(set)  # by change request
+        self._deleted: defaultdict[str, set[tuple[str, ...]]] = defaultdict(set)  # by request
+        self._deleting_votes: set[LoggedVote] = set()
 
     def add_record(self, record: JsonObject) -> None:
         reason = record.get("reason")
         if reason in (Reason.APPROVED, Reason.CONFIRMED):
-            self._add_allowed_change(record)
+            self._add_claimed_votes(record)
+            if record.get("operation") == "DELETE":
+                deleted = identify_object(parse_logged_target(record))
+                self._deleted[get_string(record, "changeRequest")].add(deleted)
+        elif reason == Reason.COVERED and record.get("kind") == "Agent":
+            # For a person, this record would not say whether a reviewer approved or confirmed.
+            self._add_claimed_votes(record)
         elif reason in (Reason.ACCEPTED, COUNTED) and "verdict" in record:
             self._add_approval(record)
 
@@ -66,7 +82,7 @@ class VoteCollector:
             lines = get_list(proof, "list", "lines")
             self._lists[get_string(proof, "list", "sha256")].update(map(str, lines))
 
-    def _add_allowed_change(self, record: JsonObject) -> None:
+    def _add_claimed_votes(self, record: JsonObject) -> None:
         """Notes the votes that the record claims, so that an invented one shows as unproven."""
         request = get_string(record, "changeRequest")
         reviewers = get_list(record, "reviewers")
@@ -74,12 +90,13 @@ class VoteCollector:
             verdict = ReviewerVerdict.APPROVE
             if record["reason"] == Reason.CONFIRMED and reviewer == reviewers[-1]:
                 verdict = ReviewerVerdict.CONFIRM  # The requester is named after any approvers.
-            self._proofs.setdefault(LoggedVote(request, str(reviewer), verdict), [])
-        if record.get("operation") == "DELETE":
-            self._deleted_uids[request].add(get_string(record, "target", "uid"))
+            vote = LoggedVote(request, str(reviewer), verdict)
+            self._proofs.setdefault(vote, [])
+            if record.get("operation") == "DELETE" and not record.get("dryRun"):
+                self._deleting_votes.add(vote)
 
     def check_proofs(self) -> VoteAudit:
-        audit = VoteAudit(dict.fromkeys(self._proofs, ()))
+        audit = VoteAudit(dict.fromkeys(self._proofs, ()), self._deleting_votes)
         for vote, proofs in self._proofs.items():
             if proofs:
                 self._check_vote(vote, audit)
@@ -88,7 +105,7 @@ class VoteCollector:
     def _check_vote(self, vote: LoggedVote, audit: VoteAudit) -> None:
         from countersign.decision_log.proofs.checks import InvalidProofError, check_proof  # noqa: PLC0415  # A log without proofs need not wait for `cryptography` to load.
 
-        keys = set()
+        acts_by_key = {}
         for proof in self._proofs[vote]:
             try:
                 act = check_proof(proof, vote.request, vote.verdict, self._lists)
@@ -98,11 +115,16 @@ class VoteCollector:
             if act is None:
                 continue
             # Other targets may differ: an approval can cover more than it names.
-            deleted_uids = self._deleted_uids[vote.request]
-            if act.operation == "DELETE" and not deleted_uids <= {act.target.uid}:
+            deleted = self._deleted[vote.request]
+            if act.operation == "DELETE" and not deleted <= {identify_object(act.target)}:
                 audit.faults.append(
                     f"The proof of `{vote}` is for another object than the one that was deleted."
                 )
                 return
-            keys.add(proof["key"])
-        audit.keys_by_vote[vote] = tuple(keys)
+            acts_by_key[proof["key"]] = act
+            if act.cluster_uid not in audit.cluster_names:
+                fields = parse_statement_fields(proof["statement"])
+                audit.cluster_names[act.cluster_uid] = get_string(fields, "cluster.name")
+        audit.keys_by_vote[vote] = tuple(acts_by_key)
+        if acts_by_key:  # The request's name is a digest of its act, so all proofs have the same.
+            audit.acts_by_vote[vote] = next(iter(acts_by_key.values()))

@@ -5,7 +5,7 @@ from dataclasses import dataclass, field
 
 from countersign.decision_log.proofs.audit import VoteCollector
 from countersign.decision_log.stored.reader import StoredLog
-from countersign.decision_log.verification import has_valid_hash
+from countersign.decision_log.verification import RecordObserver, has_valid_hash
 from countersign.decision_log.witnesses import Witness
 from countersign.kube.document import Json, parse_json
 
@@ -19,7 +19,9 @@ class StoredLogVerification:
     votes: VoteCollector = field(default_factory=VoteCollector)
 
 
-def verify_stored_log(log: StoredLog, witnesses: Iterable[Witness]) -> StoredLogVerification:
+def verify_stored_log(
+    log: StoredLog, witnesses: Iterable[Witness], observe: RecordObserver | None = None
+) -> StoredLogVerification:
     """Checks the chains and each record's hash, and compares the records with the witnesses.
 
     A witness of a record that is not stored is no fault, since records expire and get dropped.
@@ -35,6 +37,8 @@ def verify_stored_log(log: StoredLog, witnesses: Iterable[Witness]) -> StoredLog
             result.faults.append(f"A record was changed. It begins with {line[:60]}")
             continue
         result.votes.add_record(record)
+        if observe:
+            observe(record)
         chain = f"{record.get('replica')}/{record.get('process')}"
         for stated in witnessed.pop((chain, record["seq"]), ()):
             if stated == record["hash"]:

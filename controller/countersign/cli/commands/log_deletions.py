@@ -1,0 +1,188 @@
+"""`countersign log deletions`: lists what agents were allowed to delete, and who signed for it."""
+
+import argparse
+import sys
+from collections.abc import Iterator, Sequence
+from dataclasses import asdict
+from typing import Final
+
+from countersign.api.types import Target
+from countersign.cli.commands.log_input import (
+    add_filter_arguments,
+    build_log_parser,
+    build_record_filter,
+    pluralize,
+    report_unusable_log,
+    wants_stored_log,
+)
+from countersign.cli.commands.log_stored import Period
+from countersign.cli.commands.log_verify import (
+    add_witness_arguments,
+    check_log,
+    print_verification,
+)
+from countersign.cli.console.program_name import get_program_name
+from countersign.cli.console.terminal import Terminal
+from countersign.decision.response import Reason
+from countersign.decision_log.deletions import (
+    UNAPPROVED_REASONS,
+    AllowedRequest,
+    DeletionCollector,
+    check_signatures,
+)
+from countersign.decision_log.proofs.audit import VoteAudit
+from countersign.decision_log.reader import format_record_time
+from countersign.kube.document import render_canonical_json
+from countersign.kube.errors import CountersignError
+from countersign.kube.times import format_time
+from countersign.presentation.printable import sanitize_line
+from countersign.presentation.request_view import TargetView
+from countersign.presentation.titles import format_kind
+
+_DESCRIPTION: Final = """\
+List each protected object that an agent was allowed to delete, and check who signed for that. \
+At a terminal, and without a file, it reads the log that the cluster has stored. Times are in UTC.
+
+The exit status is that of `log verify`. A deletion that is unproven, or had no approval, leaves it at 0."""
+
+_EXAMPLES: Final = """\
+  {program} log deletions --stored                       all that the cluster remembers
+  {program} log deletions --stored --agent kiro -n shop  one agent's deletions in one namespace
+  {program} log deletions decisions.log -o json          from a log that you have shipped, for a script
+"""
+
+
+def deletions_command(arguments: Sequence[str]) -> int:
+    options = _parse_arguments(arguments)
+    options.stored = wants_stored_log(options)
+    collector = DeletionCollector(build_record_filter(options), options.since)
+    try:
+        log = check_log(options, collector.add_record)
+    except CountersignError as error:
+        return report_unusable_log(error, options)
+
+    deletions = collector.list_deletions()
+    if options.output:
+        _print_json(deletions, log.votes)
+    elif deletions:
+        _print_table(deletions, log.votes)
+
+    if options.stored:
+        total = list(_describe_stored_total(deletions, log.votes, log.complete_period, options))
+    else:
+        total = [f"{_count_deletions(deletions, log.votes)}."]
+    notes = Terminal(sys.stderr if options.output else sys.stdout)
+    for line in (*total, *_describe_omissions(collector.list_protection_changes()), ""):
+        notes.print_line(sanitize_line(line))
+    return print_verification(log, notes)
+
+
+def _parse_arguments(arguments: Sequence[str]) -> argparse.Namespace:
+    parser = build_log_parser("deletions", _DESCRIPTION, _EXAMPLES)
+    add_filter_arguments(parser, "deletions")
+    add_witness_arguments(parser)
+    parser.add_argument(
+        "-o",
+        "--output",
+        choices=["json"],
+        type=str.lower,
+        help="print one JSON object per line for each deletion, and all else to standard error",
+    )
+    return parser.parse_args(arguments)
+
+
+def _print_json(deletions: Sequence[AllowedRequest], audit: VoteAudit) -> None:
+    terminal = Terminal()
+    for deletion in deletions:
+        signatures = check_signatures(deletion, audit)
+        row = {
+            "time": deletion.time,
+            "user": deletion.user,
+            "agents": deletion.agents,
+            "target": asdict(deletion.target),
+            "reason": deletion.reason,
+            "changeRequest": deletion.change_request,
+            "signedBy": signatures.signed_by,
+            "unproven": signatures.unproven,
+        }
+        terminal.print_line(render_canonical_json(row))
+
+
+def _print_table(deletions: Sequence[AllowedRequest], audit: VoteAudit) -> None:
+    rows = [
+        (
+            format_record_time(deletion.time),
+            ", ".join(deletion.agents) or deletion.user,
+            _format_target(deletion.target),
+            _describe_approval(deletion, audit),
+        )
+        for deletion in deletions
+    ]
+    terminal = Terminal()
+    terminal.print_table(("TIME", "AGENT", "DELETED", "APPROVAL"), rows)
+    terminal.print_line()
+
+
+def _format_target(target: Target) -> str:
+    view = TargetView(target.group, target.resource, "", target.namespace, target.name)
+    return f"{format_kind(view).lower()} {view.full_name}"
+
+
+def _describe_approval(deletion: AllowedRequest, audit: VoteAudit) -> str:
+    if deletion.reason in UNAPPROVED_REASONS:
+        return f"none: {UNAPPROVED_REASONS[deletion.reason]}"
+    signatures = check_signatures(deletion, audit)
+    if not signatures.are_complete:
+        return f"unproven: {', '.join(signatures.unproven) or 'the record names no reviewer'}"
+    reviewers = ", ".join(signatures.signed_by)
+    if deletion.reason == Reason.COVERED:
+        return f"signed for namespace {deletion.target.namespace}: {reviewers}"
+    return f"signed: {reviewers}"
+
+
+def _count_deletions(deletions: Sequence[AllowedRequest], audit: VoteAudit) -> str:
+    signed = sum(check_signatures(deletion, audit).are_complete for deletion in deletions)
+    unapproved = sum(deletion.reason in UNAPPROVED_REASONS for deletion in deletions)
+    unproven = len(deletions) - signed - unapproved
+    verb = "was" if len(deletions) == 1 else "were"
+    return (
+        f"{pluralize(len(deletions), 'deletion')} {verb} allowed: "
+        f"{signed} signed, {unproven} unproven, {unapproved} without approval"
+    )
+
+
+def _describe_stored_total(
+    deletions: Sequence[AllowedRequest],
+    audit: VoteAudit,
+    complete: Period | None,
+    options: argparse.Namespace,
+) -> Iterator[str]:
+    """The total of the period in which the stored log is complete.
+
+    The reserved share keeps approved deletions longer than others. A total of all rows would
+    therefore make older deletions look better approved than they were.
+    """
+    if complete is None:
+        yield "There is no total, because the stored log is not complete. Deletions may be missing."
+        return
+    counted = [deletion for deletion in deletions if deletion.moment >= complete.start]
+    start = max(complete.start, options.since)
+    yield f"From {format_time(start)} to {format_time(max(start, complete.end))}, {_count_deletions(counted, audit)}."
+    if older := len(deletions) - len(counted):
+        yield (
+            f"Warning: the total leaves out {pluralize(older, 'older row')}. The stored log is not complete "
+            "for that time, and keeps approved deletions longer than those without approval."
+        )
+
+
+def _describe_omissions(protection_changes: Sequence[AllowedRequest]) -> Iterator[str]:
+    yield f"This lists only protected kinds. For others, such as ConfigMaps, run: {get_program_name()} changes"
+    lines = []
+    for change in protection_changes:
+        verb = "removed" if change.operation == "DELETE" else "changed"
+        time = format_record_time(change.time)
+        lines.append(f"  {time}  {change.user} {verb} {_format_target(change.target)}")
+    if lines:
+        yield ""
+        yield "A former agent's deletions are not in the log. These changes may have ended protection:"
+        yield from dict.fromkeys(lines)  # One change can have several records.

@@ -1,0 +1,248 @@
+"""`countersign log deletions`. test_log_stored.py has the total of the stored log."""
+
+import json
+from datetime import timedelta
+
+import pytest
+
+from countersign.__main__ import main
+from countersign.decision_log.record import ChainHead
+from countersign.kube.clock import SystemClock
+from countersign.kube.times import render_time_microseconds
+from tests.support.proofs import (
+    FORMS,
+    approve_and_delete,
+    read_records,
+    verify_with_new_hashes,
+)
+from tests.support.replicas import KIRO_USER, WebhookScenario, get_change_request_name
+from tests.webhook._workloads import build_scale_request, create_object
+
+OWN_WORK = {
+    "time": "2026-11-22T21:00:00.000001Z",
+    "kind": "Agent",
+    "agents": ["claude"],
+    "user": "sa:claude",
+    "operation": "DELETE",
+    "decision": "Allow",
+    "reason": "OwnWork",
+    "target": {
+        "group": "apps",
+        "resource": "deployments",
+        "namespace": "shop",
+        "name": "web",
+        "uid": "1",
+    },
+}
+
+
+@pytest.fixture
+def story():
+    return WebhookScenario()
+
+
+@pytest.fixture(params=FORMS)
+def list_rows(request, tmp_path):
+    """Returns the status, and the last two cells of each row."""
+
+    def run(records):
+        status, output = verify_with_new_hashes(records, request.param, tmp_path, ["deletions"])
+        table = output.partition("\n\n")[0] if output.startswith("TIME") else ""
+        rows = [line.split("   ") for line in table.splitlines()[1:]]
+        return status, [[cell.strip() for cell in row if cell.strip()][2:] for row in rows]
+
+    return run
+
+
+@pytest.fixture
+def run(tmp_path, capsys):
+    """Chains the records into a file, and returns the status, stdout and stderr."""
+
+    def run(records, flags="", *, lost=None):
+        head, lines = ChainHead("webhook-a", "p1"), []
+        for record in records:
+            line, head = head.append({key: value for key, value in record.items() if key != "hash"})
+            if record is not lost:
+                lines.append(line)
+        (tmp_path / "log").write_text("\n".join(lines))
+        return main(["log", "deletions", f"{tmp_path}/log", *flags.split()]), *capsys.readouterr()
+
+    return run
+
+
+def with_target(record, **fields):
+    return {**record, "target": {**record["target"], **fields}}
+
+
+def build_config_change(operation, resource, **fields):
+    target = {"group": "kube-countersign.dev", "resource": resource, "name": "kiro"}
+    person = {"kind": "Human", "agents": [], "user": "alice", "reason": "NotHeld"}
+    return {**OWN_WORK, **person, "operation": operation, "target": target, **fields}
+
+
+def test_table_is_sorted_and_ends_with_the_total_and_the_verification(story, run):
+    vote, signed = approve_and_delete(story)
+    signed["time"] = "2026-11-22T20:00:00Z"
+    unproven = with_target({**OWN_WORK, "reason": "Approved", "reviewers": ["bob"]}, uid="2")
+    unproven |= {"time": "2026-11-22T22:30:00+02:00", "agents": []}
+    status, out, err = run([OWN_WORK, unproven, signed, vote])
+    assert (status, err) == (0, "")
+    assert out.splitlines()[:6] == [
+        "TIME                  AGENT       DELETED               APPROVAL",
+        "2026-11-22 20:00:00   kiro        namespace payments    signed: bob",
+        "2026-11-22 20:30:00   sa:claude   deployment shop/web   unproven: bob",
+        "2026-11-22 21:00:00   claude      deployment shop/web   none: own work",
+        "",
+        "3 deletions were allowed: 1 signed, 1 unproven, 1 without approval.",
+    ]
+    assert "ConfigMaps" in out
+    assert "4 records of 1 process verified" in out
+    assert f"bob: 1 signed with {vote['proof']['key']}" in out
+
+
+@pytest.mark.parametrize(
+    ("fields", "approval"),
+    [
+        ({"reason": "WouldRefuse"}, "none: Audit mode"),
+        ({"reason": "NotHeld"}, "none: no environment protects it"),
+        ({"reason": "Approved"}, "unproven: the record names no reviewer"),
+        ({"reason": "HasAccess"}, None),
+        ({"reason": "NotGuarded"}, None),
+        ({"decision": None, "attempted": True}, None),
+        ({"decision": "Refuse"}, None),
+        ({"dryRun": True}, None),
+        ({"kind": "Human"}, None),
+        ({"operation": "UPDATE"}, None),
+    ],
+)
+def test_only_an_agents_allowed_deletion_has_a_row(list_rows, fields, approval):
+    rows = [["deployment shop/web", approval]] if approval else []
+    assert list_rows([{**OWN_WORK, **fields}]) == (0, rows)
+
+
+def test_row_is_the_earliest_record_of_its_object_whatever_the_filter(run):
+    later = {**OWN_WORK, "time": "2026-11-22T21:00:01Z", "agents": ["kiro"]}
+    records = [later, OWN_WORK, with_target(later, version="v2")]
+    [row] = map(json.loads, run(records, "-o json")[1].splitlines())
+    assert row["agents"] == ["claude"]
+    assert run(records, "-o json --agent kiro")[1] == ""
+
+
+def test_each_reviewer_needs_a_proof(story, list_rows):
+    vote, deletion = approve_and_delete(story)
+    rows = list_rows([vote, {**deletion, "reviewers": ["bob", "carol"]}])
+    assert rows == (0, [["namespace payments", "unproven: carol"]])
+
+
+def test_rejection_proves_no_deletion(story, list_rows):
+    _, deletion = approve_and_delete(story)
+    assert story.sign(deletion["changeRequest"], verdict="Reject").allowed
+    rejection = read_records(story.main)[-1]
+    assert list_rows([rejection, deletion]) == (0, [["namespace payments", "unproven: bob"]])
+
+
+def test_signature_for_another_object_is_unproven_and_fails(story, list_rows):
+    vote, deletion = approve_and_delete(story)
+    forged = with_target(deletion, name="production")
+    assert list_rows([vote, forged]) == (1, [["namespace production", "unproven: bob"]])
+
+
+def test_signed_scale_to_zero_proves_no_deletion(story, list_rows):
+    """The log has no such statement, but a forger can copy it from the change request."""
+    create_object(story, "deployments", by=None, spec={"replicas": 3})
+    request = get_change_request_name(story.main.ask(build_scale_request(story, "deployments", 0)))
+    assert story.sign(request).allowed
+    vote = read_records(story.main)[-1]
+    spec = story.world.get("changerequests", request)["spec"]
+    [approval] = story.world.list_objects("approvals")
+    vote["proof"] |= {"statement": spec["statement"], "signature": approval["spec"]["signature"]}
+    claimed = {"reason": "Approved", "changeRequest": request, "reviewers": ["bob"]}
+    _, [[_, shown]] = list_rows([vote, {**OWN_WORK, **claimed, "target": spec["target"]}])
+    assert shown == "unproven: bob"
+
+
+def test_object_in_an_approved_namespace_is_signed_for_that_namespace_alone(story, list_rows):
+    story.world.create("services", "web", namespace="payments", spec={})
+    story.sign(get_change_request_name(story.delete()))
+    asked = story.world.build_deletion_request(KIRO_USER, "services", "web", namespace="payments")
+    assert story.main.ask(asked).allowed
+    vote, covered = read_records(story.main)[-2:]
+    assert list_rows([vote, covered, with_target(covered, namespace="production")])[1] == [
+        ["service payments/web", "signed for namespace payments: bob"],
+        ["service production/web", "unproven: bob"],
+    ]
+
+
+def test_signed_object_covers_no_namespace_of_its_name(story, list_rows):
+    story.world.create("services", "shop", namespace="payments", spec={})
+    asked = story.world.build_deletion_request(KIRO_USER, "services", "shop", namespace="payments")
+    request = get_change_request_name(story.main.ask(asked))
+    assert story.sign(request).allowed
+    claimed = {"reason": "CoveredByNamespace", "changeRequest": request, "reviewers": ["bob"]}
+    _, rows = list_rows([read_records(story.main)[-1], {**OWN_WORK, **claimed}])
+    assert rows == [["deployment shop/web", "unproven: bob"]]
+
+
+@pytest.mark.parametrize(
+    "flags", ["--agent kiro", "-n payments", "--change-request payments", "--since 1h"]
+)
+def test_filter_chooses_rows_and_hides_no_proof(story, run, flags):
+    vote, deletion = approve_and_delete(story)
+    now = SystemClock().now()
+    long_ago = render_time_microseconds(now - timedelta(hours=2))
+    deletion["time"] = render_time_microseconds(now)
+    others = [{**record, "time": long_ago} for record in (vote, OWN_WORK)]
+    status, out, err = run([*others, deletion], f"-o json {flags}")
+    copied = ("time", "user", "agents", "target", "reason", "changeRequest")
+    assert (status, json.loads(out)) == (
+        0,
+        {"signedBy": ["bob"], "unproven": [], **{field: deletion[field] for field in copied}},
+    )
+    assert err.startswith("1 deletion was allowed: 1 signed")
+
+
+def test_unregistered_agent_is_found_by_its_username(run):
+    assert "sa:claude" in run([{**OWN_WORK, "agents": []}], "--agent sa:claude")[1]
+
+
+def test_unreadable_time_hides_no_row(run):
+    assert "yesterday (?)" in run([{**OWN_WORK, "time": "yesterday"}], "--since 1h")[1]
+
+
+def test_gap_fails_and_hides_no_row(story, run):
+    vote, deletion = approve_and_delete(story)
+    status, out, err = run([vote, OWN_WORK, deletion], lost=OWN_WORK)
+    assert (status, "signed: bob" in out, "is missing" in err) == (1, True, True)
+
+
+def test_witness_detects_that_the_last_deletion_was_cut_off(run, tmp_path):
+    (tmp_path / "witness").write_text(f'"kube-countersign.dev/log": "webhook-a/p1:1:{"a" * 64}"')
+    status, _, err = run([OWN_WORK], f"--against {tmp_path}/witness")
+    assert (status, "the end of the log is missing" in err) == (1, True)
+
+
+def test_changes_that_can_end_protection_are_listed_once_whatever_the_filter(run):
+    records = [
+        build_config_change("DELETE", "protectedenvironments", time="2026-11-23T00:00:00Z"),
+        build_config_change("UPDATE", "agentidentities"),
+        build_config_change("DELETE", "agentidentities"),
+        build_config_change("DELETE", "agentidentities"),
+        build_config_change("DELETE", "agentidentities", user="bob", decision="Refuse"),
+        build_config_change("DELETE", "agentidentities", user="bob", dryRun=True),
+        build_config_change("CREATE", "agentidentities"),
+        build_config_change("DELETE", "reviewers"),
+    ]
+    _, _, listed = run(records, "-n shop --since 1s")[1].partition("ended protection:\n")
+    assert listed.partition("\n\n")[0].splitlines() == [
+        "  2026-11-22 21:00:00  alice changed agentidentity kiro",
+        "  2026-11-22 21:00:00  alice removed agentidentity kiro",
+        "  2026-11-23 00:00:00  alice removed protectedenvironment kiro",
+    ]
+
+
+@pytest.mark.parametrize("field", [*OWN_WORK, "reviewers", "changeRequest"])
+def test_odd_value_in_a_record_stops_nothing(run, field):
+    other = with_target(OWN_WORK, name="other")
+    for value in (None, 1, [[]], {"a": {}}, "\ud800"):
+        status, out, _ = run([{**OWN_WORK, "reason": "Approved", field: value}, other])
+        assert (status, "shop/other" in out) == (0, True)
