@@ -134,7 +134,7 @@ def test_operator_stays_away_while_its_objects_wait_for_their_finalizers(operato
     operator.install(FINALIZERS)
     operator.uninstall()
     said = operator.undo("--privileged", code=1)
-    assert "could start an operator that finishes deleting" in said
+    assert "could let an operator finish deleting" in said
     assert [api.exists(url) for url in (operator.deployment, operator.outside[2])] == [False] * 2
     assert api.get(operator.ledger)["metadata"]["finalizers"] == FINALIZERS
 

@@ -7,7 +7,7 @@ import pytest
 from countersign.features.undo.history.entry import OBJECTS_UNREADABLE
 from countersign.kube.errors import CountersignError
 from countersign.kube.times import render_time
-from tests.features.undo.cli._deletions import PRUNE, attempt, delete
+from tests.features.undo.cli._deletions import PRUNE, attempt, create, delete
 from tests.features.undo.cli._history import FORBIDDEN, build
 from tests.features.undo.cli._operators import (
     CRD,
@@ -26,6 +26,7 @@ OTHER_KIND = RULE | {"apiGroups": ["kafka.strimzi.io"], "resources": ["kafkas"]}
 OLDER_CHART = ["customresourcedefinitions"]
 NO_ROLES = ["clusterroles", "roles"]
 UNAVAILABLE = "Error from server (ServiceUnavailable): the server is unable to handle the request"
+NAMES_SECRET = {"connectionSecret": {"name": "broker"}}
 RUNBOOK = "operations/stuck-deletion.md"
 
 
@@ -508,3 +509,113 @@ def test_metrics_api_that_is_down_delays_no_deployer(cluster, group, may_have_fi
     cluster.discovery["/apis"] = {"groups": [{"name": group, "versions": [{"version": "v1"}]}]}
     cluster.errors["get", f"/apis/{group}/"] = UNAVAILABLE
     assert is_held_back(cluster) == may_have_finalizers
+
+
+def strand_without_secret(cluster, spec=NAMES_SECRET, namespace="shop", by="argo"):
+    """Deletes a Secret, and then a Ledger that stays terminating. Returns both."""
+    secret = create(cluster, "broker")
+    ledger = cluster.create(build("Ledger", "db", namespace, metadata=HELD, spec=spec))
+    delete(cluster, secret)
+    begin_deletion(cluster, ledger, by)
+    return secret, ledger
+
+
+@pytest.mark.parametrize(
+    ("spec", "namespace", "by", "is_held"),
+    [
+        (NAMES_SECRET, "shop", "argo", True),
+        ({"secretName": "broker"}, "shop", "argo", True),
+        ({"servers": [{"TLSSECRETS": ["other", "broker"]}]}, "shop", "argo", True),
+        ({"cluster": {"name": "broker"}}, "shop", "argo", False),
+        ({"secretName": "broker-2"}, "shop", "argo", False),
+        (NAMES_SECRET, "bank", "argo", False),
+        (NAMES_SECRET, "shop", "erin", False),
+    ],
+    ids=str,
+)
+def test_secret_stays_deleted_only_if_a_terminating_object_of_the_accident_names_it(
+    cluster, spec, namespace, by, is_held
+):
+    secret, _ = strand_without_secret(cluster, spec, namespace, by)
+    for dry_run in (True, False, False):
+        assert cluster.undo("shop/broker", dry_run=dry_run) == int(is_held)
+        assert (RUNBOOK in cluster.shown) == is_held
+    assert bool(cluster.read(secret)) != is_held
+
+
+@pytest.mark.parametrize("finish_deletions", [True, False])
+def test_secret_and_the_objects_that_own_or_name_it_return_together(cluster, finish_deletions):
+    owner = create(cluster, "owner", "Ledger")
+    secret = create(cluster, "broker", owner=owner)
+    user = cluster.create(build("Ledger", "user", spec=NAMES_SECRET))
+    unrelated = create(cluster, "unrelated")
+    ledger = cluster.create(build("Ledger", "db", metadata=HELD, spec=NAMES_SECRET))
+    waiting = [owner, secret, user]
+    for document in (*waiting, unrelated):
+        delete(cluster, document)
+    begin_deletion(cluster, ledger)
+    assert cluster.undo(**PRUNE, privileged=True, replace=True, accept_loss=True) == 1
+    assert cluster.read(unrelated)
+    assert not any(map(cluster.read, waiting))
+    if not finish_deletions:
+        cluster.delete(ledger, by="")  # As the runbook does
+    cluster.undo(**PRUNE, finish_deletions=finish_deletions)
+    assert all(map(cluster.read, waiting))
+
+
+def test_named_secret_is_neither_reverted_nor_replaced(cluster):
+    edited = create(cluster, "edited")
+    replaced = create(cluster, "replaced")
+    spec = {"secrets": ["edited", "replaced"]}
+    ledger = cluster.create(build("Ledger", "db", metadata=HELD, spec=spec))
+    cluster.update(edited, "argo", data={"a": "bmV3"})
+    delete(cluster, replaced)
+    create(cluster, "replaced", value="bmV3")
+    begin_deletion(cluster, ledger)
+    assert cluster.undo("shop/edited", "shop/replaced", replace=True) == 1
+    assert cluster.calls == []
+
+
+def test_secret_returns_once_a_running_operator_has_finished_without_it(cluster):
+    secret, ledger = strand_without_secret(cluster)
+
+    def finish(sleeps):
+        if sleeps == 4:
+            cluster.delete(ledger, by="")
+
+    count_sleeps(cluster, finish)
+    assert cluster.undo("shop/broker") == 0
+    assert cluster.read(secret)
+
+
+@pytest.mark.parametrize("is_selected", [True, False])
+@pytest.mark.parametrize("error", [UNAVAILABLE, FORBIDDEN])
+@pytest.mark.parametrize(("spec", "is_held"), [(NAMES_SECRET, True), ({}, False)], ids=str)
+def test_copy_of_an_unreadable_object_says_which_secret_it_names(
+    cluster, spec, is_held, error, is_selected
+):
+    secret, _ = strand_without_secret(cluster, spec)
+    cluster.errors["get", "/ledgers"] = error
+    if is_selected:
+        cluster.undo(**PRUNE)
+    else:
+        cluster.undo("shop/broker")
+    assert bool(cluster.read(secret)) != is_held
+
+
+def test_unreadable_object_without_a_finalizer_holds_no_secret_back(cluster):
+    secret = create(cluster, "broker")
+    delete(cluster, secret)
+    delete(cluster, cluster.create(build("Ledger", "db", spec=NAMES_SECRET)))
+    cluster.errors["get", "/ledgers"] = UNAVAILABLE
+    assert cluster.undo("shop/broker") == 0
+    assert cluster.read(secret)
+
+
+def test_object_of_a_terminating_crd_holds_its_secret_back(cluster):
+    secret = create(cluster, "broker")
+    cluster.create(build("Ledger", "db", metadata=HELD, spec=NAMES_SECRET))
+    delete(cluster, secret)
+    cluster.delete_definition(objects_lost=OBJECTS_UNREADABLE)
+    assert cluster.undo("shop/broker") == 1
+    assert not cluster.read(secret)

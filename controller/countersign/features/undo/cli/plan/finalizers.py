@@ -4,6 +4,9 @@ If custom resources are deleted after their operator, they stay terminating, bec
 their finalizers. Such objects are *held*. A restored operator would run the finalizers, and delete
 the databases that the objects stand for. So this module reads which objects are held
 (read/terminating.py), and skips the steps that could let a pod update them (read/operators.py).
+An operator that still runs may lack only the Secret with its credentials, so this module also skips
+the Secrets that the accident's held objects name.
+
 A held object is *behind* a deletion that waits for it, such as that of its CRD or namespace.
 A `HeldObject` with `unreadable` set is only a placeholder for objects that may be held.
 
@@ -11,6 +14,7 @@ The user may have selected only a part of the accident. To find all its deletion
 those of the plan, and adds what the same users deleted in the same minutes, with its cascades.
 """
 
+from collections import defaultdict
 from collections.abc import Mapping, Sequence
 from datetime import datetime, timedelta
 from types import MappingProxyType
@@ -25,9 +29,10 @@ from countersign.features.undo.cli.plan.notes import NoteReason, StepNote
 from countersign.features.undo.cli.plan.step import UndoAction, UndoStep
 from countersign.features.undo.cli.read.cascades import is_near_any
 from countersign.features.undo.cli.read.claims import get_pod_spec
-from countersign.features.undo.cli.read.history import HistoryScope
+from countersign.features.undo.cli.read.history import CLUSTER_SCOPE, History, HistoryScope
+from countersign.features.undo.cli.read.live import try_reading_live_objects
 from countersign.features.undo.cli.read.operators import Operators, may_update
-from countersign.features.undo.cli.read.presence import Unreadable
+from countersign.features.undo.cli.read.presence import Unreadable, select_present
 from countersign.features.undo.cli.read.terminating import (
     HeldObject,
     HeldObjectReader,
@@ -36,7 +41,7 @@ from countersign.features.undo.cli.read.terminating import (
 from countersign.features.undo.history.cascades import LONGEST_PRUNE, Cascades
 from countersign.features.undo.history.entry import DELETE, HistoryEntry, ObjectLocation
 from countersign.features.undo.history.kinds import is_custom_resource_group
-from countersign.kube.document import get_list, get_mapping, get_string
+from countersign.kube.document import JsonObject, get_list, get_mapping, get_string
 from countersign.rbac.evaluate import ANY, Grant
 
 _LONG_AFTER: Final = timedelta(hours=1)
@@ -63,6 +68,7 @@ class CheckedSteps(NamedTuple):
 class _Deletions(NamedTuple):
     accident: list[HistoryEntry]
     nearby: list[HistoryEntry]
+    history: History
 
 
 class _Danger(NamedTuple):
@@ -87,7 +93,9 @@ def hold_back_operators(context: Context, draft: Draft, steps: Sequence[UndoStep
         checked.append(step.skip(NoteReason.AWAITS_FINALIZERS.of()) if held else step)
     obstacles = {}
     doubts = {}
-    for place, danger in _find_dangers(context, reader, draft, checked).items():
+    dangers = _find_dangers_of_secrets(context, reader, draft, checked)
+    dangers |= _find_dangers(context, reader, draft, checked)
+    for place, danger in dangers.items():
         names = name_held_objects(danger.held)
         if danger.unreadable is None:
             blocking.update(danger.held)
@@ -98,6 +106,62 @@ def hold_back_operators(context: Context, draft: Draft, steps: Sequence[UndoStep
             obstacles[place] = NoteReason.MAY_FINISH_DELETION.of(names, danger.unreadable.error)
     checked = skip_with_whole_upgrades(checked, obstacles)
     return CheckedSteps(checked, Blockers(list(blocking), doubts))
+
+
+def _find_dangers_of_secrets(
+    context: Context, reader: HeldObjectReader, draft: Draft, steps: Sequence[UndoStep]
+) -> dict[ObjectLocation, _Danger]:
+    """Returns the danger of each Secret that a held object of the accident names in its namespace.
+
+    The custom resources that own or name such a Secret could create it again. They need no rule of
+    their own, because `_judge_step` suspects every custom resource beside such a held object.
+    """
+    secrets = {step.place for step in steps if step.place.is_secret and _writes_contents(step)}
+    if context.options.finish_deletions or not secrets:
+        return {}
+    namespaces = frozenset(place.namespace for place in secrets) | {CLUSTER_SCOPE}
+    deletions = _list_deletions(context, draft, namespaces)
+    in_accident = reader.list_behind_deletions(deletions.accident)
+    naming: defaultdict[ObjectLocation, list[HeldObject]] = defaultdict(list)
+    for held, document in _read_held_objects(context, in_accident, deletions).items():
+        for name in _list_named_secrets(document):
+            naming[ObjectLocation("", "v1", "secrets", held.place.namespace, name)].append(held)
+    return {place: _build_danger(naming[place]) for place in naming if place in secrets}
+
+
+def _read_held_objects(
+    context: Context, held_objects: Sequence[HeldObject], deletions: _Deletions
+) -> dict[HeldObject, JsonObject]:
+    """Returns each held object's live contents, or its copy in the history if it is unreadable."""
+    places = {held.place for held in held_objects if held.place.name}
+    live = select_present(try_reading_live_objects(context.cluster, places))
+    unread = {place.key for place in places - live.keys()}
+    recorded = [entry for entry in deletions.accident if entry.name in deletions.history.stored]
+    entries = [entry for entry in recorded if entry.place.key in unread]
+    copies = {}
+    for change in context.reader.load_bodies(deletions.history, entries):
+        copies[change.entry.place.key] = get_mapping(change.body, "object")
+    documents = {}
+    for held in held_objects:
+        document = live.get(held.place) or copies.get(held.place.key, {})
+        if get_list(document, "metadata", "finalizers"):  # A placeholder's copy may have none.
+            documents[held] = document
+    return documents
+
+
+def _list_named_secrets(document: JsonObject) -> set[str]:
+    """Returns the strings in the fields whose paths contain "secret", in upper or lower case."""
+    names = set()
+    waiting: list[tuple[str, object]] = [("", document)]
+    while waiting:
+        path, value = waiting.pop()
+        if isinstance(value, Mapping):
+            waiting += [(f"{path}.{key}", member) for key, member in value.items()]
+        elif isinstance(value, list):
+            waiting += [(path, item) for item in value]
+        elif isinstance(value, str) and "secret" in path.lower():
+            names.add(value)
+    return names
 
 
 def _find_dangers(
@@ -118,7 +182,7 @@ def _find_dangers(
     writes_custom_resource = any(is_custom_resource_group(place.group) for place in grants)
     if not (may_have_grants or writes_custom_resource):
         return {}
-    accident, nearby = _list_deletions(context, draft)
+    accident, nearby, _ = _list_deletions(context, draft)
     in_accident = reader.list_behind_deletions(accident)
     # Held objects outside the accident matter only to a step that may have grants.
     others: list[HeldObject] = []
@@ -158,11 +222,8 @@ def _judge_step(
         at_risk += [
             held for held in in_accident if not (_is_denied(held) or _is_aggregated_api(held))
         ]
-    if certain := [held for held in at_risk if held.unreadable is None]:
-        return _Danger(certain)
     if at_risk:
-        server_errors_first = sorted(at_risk, key=_is_denied)
-        return _Danger(at_risk, server_errors_first[0].unreadable)
+        return _build_danger(at_risk)
     # 2. Unknown permissions
     if unknown_rbac is None:
         return None
@@ -171,6 +232,14 @@ def _judge_step(
     elif _is_workload(step):
         at_risk = [held for held in all_held if not _has_outlasted(step, held)]
     return _Danger(at_risk, unknown_rbac) if at_risk else None
+
+
+def _build_danger(at_risk: Sequence[HeldObject]) -> _Danger:
+    """Returns the danger to the objects that are known to be held, or else to the placeholders."""
+    if certain := [held for held in at_risk if held.unreadable is None]:
+        return _Danger(certain)
+    server_errors_first = sorted(at_risk, key=_is_denied)
+    return _Danger(at_risk, server_errors_first[0].unreadable)
 
 
 def _may_finalize(step: UndoStep, grants: Sequence[Grant], held: HeldObject) -> bool:
@@ -204,14 +273,19 @@ def _is_denied(held: HeldObject) -> bool:
     return held.unreadable is not None and held.unreadable.is_denied
 
 
-def _list_deletions(context: Context, draft: Draft) -> _Deletions:
-    """Returns the accident's deletions, and the others of the same minutes, in all namespaces."""
+def _list_deletions(
+    context: Context, draft: Draft, namespaces: frozenset[str] | None = None
+) -> _Deletions:
+    """Returns the accident's deletions, and the others of the same minutes.
+
+    It searches the history of the `namespaces`, or by default that of all.
+    """
     planned = []
     for step in draft.steps:
         planned += [change.entry for change in (*step.changes, *step.deletions)]
     times = sorted(entry.at for entry in planned)
     users = {entry.username for entry in planned if not entry.is_by_kubernetes}
-    scope = HistoryScope(since=min(times, default=context.now) - LONGEST_PRUNE)
+    scope = HistoryScope(namespaces, since=min(times, default=context.now) - LONGEST_PRUNE)
     history = draft.history if draft.history.scope.covers(scope) else context.reader.read(scope)
     cascades = Cascades(history.list_entries(scope))
     nearby = [
@@ -222,18 +296,22 @@ def _list_deletions(context: Context, draft: Draft) -> _Deletions:
     accident = {entry for entry in planned if entry.operation == DELETE}
     accident.update(cascades.expand(entry for entry in nearby if entry.username in users))
     oldest_first = sorted(accident, key=lambda entry: entry.at)
-    return _Deletions(oldest_first, [entry for entry in nearby if entry not in accident])
+    return _Deletions(oldest_first, [entry for entry in nearby if entry not in accident], history)
 
 
 def _may_start_operator(step: UndoStep) -> bool:
     """Whether the step writes a workload, a custom resource, a ServiceAccount or RBAC.
 
-    An operator that still runs may lack only its ServiceAccount or its permissions. A `DELETE` step
-    starts nothing. Nor does a `FINISH` step, whose object an earlier run has already written.
+    An operator that still runs may lack only its ServiceAccount or its permissions.
     """
-    if not step.writes or step.action in (UndoAction.DELETE, UndoAction.FINISH):
+    if not _writes_contents(step):
         return False
     return _is_workload(step) or _gives_access(step) or is_custom_resource_group(step.place.group)
+
+
+def _writes_contents(step: UndoStep) -> bool:
+    """Whether the step creates or updates its object. For `FINISH`, an earlier run has done so."""
+    return step.writes and step.action not in (UndoAction.DELETE, UndoAction.FINISH)
 
 
 def _is_workload(step: UndoStep) -> bool:

@@ -186,9 +186,9 @@ class NoteReason(Enum):
     # Deletions that have stopped halfway
     STILL_DELETING = "its deletion must end first: {}", "Once it has ended, run:", Rerun.SAME
     AWAITS_FINALIZERS = "it is still terminating"
-    WOULD_FINISH_DELETION = "it could start an operator that finishes deleting {}, with the data"
+    WOULD_FINISH_DELETION = "it could let an operator finish deleting {}, with the data"
     MAY_FINISH_DELETION = (
-        "undo cannot check whether it would start an operator that finishes deleting {}: {}",
+        "undo cannot check whether it would let an operator finish deleting {}: {}",
         "Ask a cluster administrator whether those, or their namespaces, are terminating. "
         "If not, add --finish-deletions.",
     )

@@ -24,7 +24,8 @@ from countersign.kube.words import format_truncated_list
 _MAX_LISTED: Final = 20
 _RUNBOOK_ADVICE: Final = (
     "The operator of the terminating objects deletes their data if it runs. "
-    f"If it is gone, do not start it, but follow {MANUAL}operations/stuck-deletion.md"
+    "If it is gone or lacks a Secret, do not bring that back, "
+    f"but follow {MANUAL}operations/stuck-deletion.md"
 )
 _DOOMED_ADVICE: Final = (
     "The operator of those objects will delete their data if it runs. "
