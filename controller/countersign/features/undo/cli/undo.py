@@ -119,7 +119,7 @@ def _build_parser() -> argparse.ArgumentParser:
     dangerous.add_argument(
         "--finish-deletions",
         action="store_true",
-        help="restore an operator even if its custom resources are terminating; "
+        help="restore an operator or its Secret even if its custom resources are terminating; "
         "it then deletes them, and their data",
     )
     return parser
