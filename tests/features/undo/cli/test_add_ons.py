@@ -164,6 +164,24 @@ def test_advice_says_that_a_controllers_newer_password_may_work(shop, has_owner)
 
 
 @pytest.mark.parametrize(
+    ("kind", "has_owner", "warnings"),
+    [("Secret", True, 1), ("Secret", False, 0), ("ConfigMap", True, 0)],
+)
+def test_replacing_an_owned_secret_warns_before_the_question(shop, kind, has_owner, warnings):
+    delete(shop, create(shop, "login", kind))
+    owner = create(shop, "user", "Ledger") if has_owner else None
+    create(shop, "login", kind, owner, value="bmV3")
+    warning = "the newer password may be the working one"
+    assert shop.undo("shop/login", replace=True, dry_run=True) == 0
+    assert shop.shown.count(warning) == warnings
+    assert shop.undo("shop/login", replace=True, answers=["y"]) == 0
+    assert shop.shown.count(warning) == warnings
+    assert warning not in shop.shown.partition("[y/N]")[2]
+    assert shop.undo("shop/login", replace=True) == 0
+    assert warning not in shop.shown
+
+
+@pytest.mark.parametrize(
     ("spec", "secret", "asks"),
     [
         (ONCE, {}, True),

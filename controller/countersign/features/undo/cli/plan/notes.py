@@ -141,6 +141,10 @@ class NoteReason(Enum):
     )
     NAME_TAKEN = "a newer object has its name: it differs in {}", _REPLACE, Rerun.REPLACE
     NEWER_HAS_CONTROLLER = "it belongs to a controller", _TRY_NEWER_PASSWORD, Rerun.REPLACE
+    OLD_PASSWORD_MAY_FAIL = (
+        "it belongs to a controller, so the newer password may be the working one, "  # noqa: S105  # It is a message.
+        "and the old one may fail"
+    )
     CLUSTER_NAME_TAKEN = (
         "a newer object has its name: it differs in {}",
         "undo replaces no cluster-scoped object, so correct those fields yourself.",

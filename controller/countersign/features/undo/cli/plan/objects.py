@@ -330,14 +330,17 @@ def _plan_replacement(step: UndoStep, rewind: Rewind, *, replace: bool) -> UndoS
         return step.take(UndoAction.NOTHING)
     if _is_later_run_of_hook(step) and not replace:
         return step.take(UndoAction.STAYS, NoteReason.HOOK_RAN_AGAIN.of())
+    is_owned_secret = step.place.is_secret and bool(get_owner_uids(step.live))
     if not _may_replace(step, rewind, replace=replace):
         reason = NoteReason.NAME_TAKEN if step.place.namespace else NoteReason.CLUSTER_NAME_TAKEN
         obstacles = [reason.of(differences)]
-        if step.place.is_secret and get_owner_uids(step.live):
+        if is_owned_secret:
             obstacles.append(NoteReason.NEWER_HAS_CONTROLLER.of())
         return step.skip(*obstacles, action=UndoAction.DIFFERS)
     if drops_claims(step.wanted, step.live):
         return step.skip(NoteReason.MAY_DELETE_DATA.of(differences))
+    if is_owned_secret:
+        step = step._replace(warning=NoteReason.OLD_PASSWORD_MAY_FAIL.of())
     return step.take(UndoAction.REPLACE, NoteReason.FIELDS.of(differences))
 
 
