@@ -34,6 +34,25 @@ def test_named_object_fails_in_a_dry_run_before_the_question_and_in_a_second_run
     assert (shop.undo("shop/orders"), ONLY_MANIFEST in shop.shown) == (1, True)
 
 
+@pytest.mark.parametrize("dry_run", [True, False])
+@pytest.mark.parametrize("kind", ["Ledger", "KafkaTopic"])
+def test_last_line_states_no_loss_that_undo_cannot_know(shop, kind, dry_run):
+    delete(shop, create(shop, kind=kind))
+    assert shop.undo("shop/orders", dry_run=dry_run) == 1
+    assert "Something may be lost" in shop.shown
+    assert "stays lost" not in shop.shown
+
+
+def test_last_line_states_a_certain_loss_beside_a_possible_one(shop):
+    account = {"annotations": {"kubernetes.io/service-account.uid": "old"}}
+    token = build("Secret", "token", metadata=account, type="kubernetes.io/service-account-token")
+    delete(shop, shop.create(token))
+    delete(shop, create(shop))
+    assert shop.undo("shop/orders", "shop/token", privileged=True) == 1
+    assert ONLY_MANIFEST in shop.shown
+    assert "Something stays lost" in shop.shown
+
+
 def test_object_that_gitops_has_created_again_has_still_lost_its_data(shop):
     delete(shop, create(shop))
     create(shop)

@@ -121,8 +121,10 @@ def _sum_up(counts: dict[str, int], verdict: UndoVerdict) -> str:
     # These three explain steps that the counts already show as not undone.
     reasons -= {FindingReason.NOT_UNDONE, FindingReason.STUCK, FindingReason.NO_SERVICE}
     losses = reasons - {*NEED_REASONS, FindingReason.READ_FAILED, FindingReason.MAY_BE_MISSED}
-    if losses:
+    if any(finding.reason in losses and not finding.is_uncertain for finding in verdict.failures):
         return f"{totals}. Something stays lost (see above)"
+    if losses:
+        return f"{totals}. Something may be lost (see above)"
     if reasons.intersection(NEED_REASONS):
         return f"{totals}. The restored objects lack something that they need (see above)"
     if FindingReason.MAY_BE_MISSED in reasons:

@@ -58,6 +58,7 @@ def find_data_left_to_controllers(
                 "and its controller may have deleted that data.",
                 remedy=_REMEDY,
                 is_failure=True,
+                is_uncertain=True,
             )
 
     for is_failure, names in sorted(names_by_failure.items()):
@@ -71,6 +72,7 @@ def find_data_left_to_controllers(
             "and may create an empty one.",
             remedy=_REMEDY,
             is_failure=is_failure,
+            is_uncertain=True,
         )
     if any(map(_is_disk, returning)) and any(_may_manage_disks(step, owners) for step in returning):
         description = "Warning: a disk returns as its operator left it, which may be empty."

@@ -135,6 +135,7 @@ def _compare_inventory(
             "because its status lists nothing.",
             remedy=f"To see what else was deleted, run: {format_command('undo')}",
             is_failure=True,
+            is_uncertain=True,
         )
         return
     planned = {step.place.key for step in plan.steps}

@@ -92,6 +92,7 @@ def find_lost_objects_of_definitions(plan: Plan) -> Iterator[UndoFinding]:
             description=f"Any objects of these CRDs are lost, because {why}: {listed}.",
             remedy=advice,
             is_failure=True,
+            is_uncertain=True,
         )
 
 

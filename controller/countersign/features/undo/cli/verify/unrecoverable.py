@@ -90,6 +90,7 @@ def _find_missing_entries(
             remedy="Objects may be missing, "
             "so compare the result with your own manifests or backups.",
             is_failure=True,
+            is_uncertain=True,
         )
     for namespace in selection.deleted_namespaces:
         has_missed_claims = find_claims_without_entries(namespace, selection.cascades, records)
@@ -158,6 +159,7 @@ def _find_lost_contents(steps: Sequence[UndoStep]) -> Iterator[UndoFinding]:
             "and cannot tell whether its operator has deleted that.",
             remedy="Check the data, and restore it from your own backups if it is gone.",
             is_failure=True,
+            is_uncertain=True,
         )
 
 

@@ -79,6 +79,8 @@ class UndoFinding(NamedTuple):
     remedy: str = ""
     is_failure: bool = False
     """Whether the finding makes the exit status 1."""
+    is_uncertain: bool = False
+    """Whether `undo` cannot tell if the loss that this failure describes has happened."""
     rerun: Rerun | None = None
     """The command with which the remedy ends."""
     needs_administrator: bool = False
