@@ -136,6 +136,26 @@ def test_what_is_not_required_causes_no_failure_and_no_wait(
     assert ("Warning: there is no Secret shop/key" in cluster.shown) is is_warned
 
 
+@pytest.mark.parametrize("kind", ["PersistentVolumeClaim", "ConfigMap"])
+def test_nobody_is_told_to_create_a_pod_that_was_an_owner(cluster, kind):
+    pod = create(cluster, "db-0", "Pod")
+    delete(cluster, create(cluster, "data-db-0", kind, owner=pod))
+    cluster.delete(pod, by="")
+    for dry_run in (True, False, False):
+        assert cluster.undo("shop/data-db-0", dry_run=dry_run) == 0
+        assert "Pod shop/db-0" not in cluster.shown
+
+
+def test_owning_pod_is_named_if_the_history_has_its_copy(cluster):
+    pod = create(cluster, "driver", "Pod")
+    settings = create(cluster, "settings", "ConfigMap", owner=pod)
+    name = cluster.delete(pod)
+    cluster.time += 90 * MINUTE
+    delete(cluster, settings)
+    assert cluster.undo("shop/settings") == 0
+    assert f"undo {name}" in cluster.shown
+
+
 def test_what_the_person_may_not_read_gets_a_warning(cluster):
     lose_workload(cluster, MOUNTS_KEY)
     cluster.errors["get", "/shop/secrets"] = FORBIDDEN

@@ -127,9 +127,13 @@ def _explain_objects(context: Context, plan: Plan, needs: Sequence[Need]) -> Ite
         relation = _RELATIONS[first.relation].format(format_truncated_list(names, _MAX_LISTED))
         is_required = any(need.is_required for need in object_needs)
         remedy = remedies[first]
+        has_no_copy = remedy == _FROM_MANIFESTS
+        if has_no_copy and place.qualified_resource == "pods":
+            # Only its controller should create it. For example, a StatefulSet makes a pod the owner
+            # of a PVC in order to delete that PVC, and creates the pod again when it is scaled up.
+            continue
         # An owner or a CRD must have existed. But a pod template, for example, can name a Secret
         # that never did. Without a copy, `undo` then cannot say that anything was lost.
-        has_no_copy = remedy == _FROM_MANIFESTS
         if has_no_copy and all(need.relation in _MAY_DANGLE for need in object_needs):
             remedy = _CANNOT_TELL
             if _is_known_not_to_have_existed(plan, place):
