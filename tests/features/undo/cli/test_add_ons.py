@@ -26,7 +26,9 @@ def _serve_kinds(monkeypatch):
     monkeypatch.setitem(_SERVED, "/apis/bitnami.com/v1alpha1", "SealedSecret")
     monkeypatch.setitem(_SERVED, "/apis/example.com/v1", "Backup Bucket Ledger Role")
     monkeypatch.setitem(_SERVED, "/apis/external-secrets.io/v1", "ExternalSecret")
-    monkeypatch.setitem(_SERVED, "/apis/external-secrets.io/v1alpha1", "PushSecret")
+    monkeypatch.setitem(
+        _SERVED, "/apis/external-secrets.io/v1alpha1", "ClusterPushSecret PushSecret"
+    )
     monkeypatch.setitem(_SERVED, "/apis/kafka.strimzi.io/v1", "Kafka KafkaUser")
 
 
@@ -247,10 +249,28 @@ def test_push_secret_asks_only_if_it_would_overwrite_a_generated_password(shop, 
     assert shop.read(push)
 
 
+@pytest.mark.parametrize(
+    ("spec", "asks"),
+    [
+        (PUSHED, True),
+        (PUSHED | {"updatePolicy": "IfNotExists"}, False),
+        ({"selector": {"secret": {"name": "db"}}}, False),
+    ],
+)
+def test_cluster_push_secret_gets_the_question_of_its_push_secrets(shop, spec, asks):
+    push = build("ClusterPushSecret", "db", "", spec={"pushSecretSpec": spec})
+    push["apiVersion"] = "external-secrets.io/v1alpha1"
+    shop.delete(shop.create(push))
+    assert shop.undo(privileged=True) == int(asks)
+    assert bool(shop.read(push)) != asks
+    assert shop.undo(privileged=True, allow=["ClusterPushSecret db"]) == 0
+    assert shop.read(push)
+
+
 def test_advice_for_a_push_secret_ends_well(shop):
     delete(shop, shop.create(build("PushSecret", "db", spec=PUSHED)))
     assert shop.undo(**PRUNE) == 1
-    assert "spec.updatePolicy: IfNotExists" in shop.shown
+    assert "with updatePolicy: IfNotExists" in shop.shown
     *_, flag, name = shlex.split(shop.shown.splitlines()[-1])
     assert flag == "--except"
     shop.create(build("PushSecret", "db", spec=PUSHED | {"updatePolicy": "IfNotExists"}))
@@ -262,6 +282,7 @@ def test_advice_for_a_push_secret_ends_well(shop):
     [
         ("apiextensions.crossplane.io/v1", "Composition", True),
         ("apiextensions.crossplane.io/v2", "CompositeResourceDefinition", True),
+        ("pkg.crossplane.io/v1", "Configuration", True),
         ("kro.run/v1alpha1", "ResourceGraphDefinition", True),
         ("apiextensions.crossplane.io/v1beta1", "EnvironmentConfig", False),
         ("example.com/v1", "Composition", False),

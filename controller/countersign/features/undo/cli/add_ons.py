@@ -97,9 +97,10 @@ def _is_of_cert_manager(certificate: JsonObject) -> bool:
 
 
 def _check_push_secret(step: UndoStep, _: FindObject) -> StepNote | None:
-    """Returns a note if the restored PushSecret would overwrite a password at the provider."""
-    generator = get_mapping(step.wanted, "spec", "selector", "generatorRef")
-    if not generator or get_string(step.wanted, "spec", "updatePolicy") == "IfNotExists":
+    """Returns a note if a PushSecret or ClusterPushSecret would overwrite a provider's password."""
+    spec = get_mapping(step.wanted, "spec", "pushSecretSpec") or get_mapping(step.wanted, "spec")
+    generator = get_mapping(spec, "selector", "generatorRef")
+    if not generator or get_string(spec, "updatePolicy") == "IfNotExists":
         return None
     return NoteReason.PUSHES_PASSWORD.of([step.place.display_name])
 
@@ -179,6 +180,12 @@ _ADD_ONS: Final = (
         check=_check_push_secret,
     ),
     AddOn(
+        kind="clusterpushsecrets.external-secrets.io",
+        reason="A new ClusterPushSecret creates new PushSecrets.",
+        source="https://github.com/external-secrets/external-secrets: pkg/controllers/clusterpushsecret",
+        check=_check_push_secret,
+    ),
+    AddOn(
         kind="secrets",
         reason="Sealed Secrets gives up on a Secret "
         "that has neither its owner nor this annotation.",
@@ -222,6 +229,12 @@ _ADD_ONS: Final = (
         reason="It holds the schema and the defaults of its composites, "
         "and can enforce a Composition.",
         source="https://github.com/crossplane/crossplane: apis/apiextensions",
+        defines_data=True,
+    ),
+    AddOn(
+        kind="configurations.pkg.crossplane.io",
+        reason="An older package installs its older Compositions.",
+        source="https://github.com/crossplane/crossplane: internal/controller/pkg",
         defines_data=True,
     ),
     AddOn(

@@ -123,7 +123,7 @@ class NoteReason(Enum):
     ROTATES_PASSWORD = "its controller will rotate the generated password in {} at once"  # noqa: S105  # Likewise
     PUSHES_PASSWORD = (
         "its controller would overwrite a generated password at the provider",
-        "To keep the password, create the PushSecret yourself with spec.updatePolicy: IfNotExists. "
+        "To keep the password, create it yourself with updatePolicy: IfNotExists. "
         f"(To get a new one, a script needs {ALLOW_ONE}.) Then run:",
         Rerun.EXCEPT,
     )
