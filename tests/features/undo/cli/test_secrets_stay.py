@@ -163,6 +163,16 @@ def test_expected_change_is_only_a_warning(shop, operator, owner, is_expected):
     assert shop.undo(**PRUNE) == status
 
 
+def test_declined_question_does_not_excuse_a_changed_password(shop, operator):
+    external = build("ExternalSecret", "db", spec=ONCE)
+    secret = delete_with_owner(shop, external)
+    operator.answer = lambda: shop.update(secret, "", data=NEW)
+    assert shop.undo(**PRUNE, answers=["y", "n"]) == 1
+    assert not shop.read(external)
+    assert "Secret shop/db, because a controller has changed its keys" in shop.shown
+    assert RENEWED not in shop.shown
+
+
 @pytest.mark.parametrize(
     ("spec", "is_readable", "status"), [(FETCHED, True, 0), (FETCHED, False, 1), (ONCE, True, 1)]
 )
