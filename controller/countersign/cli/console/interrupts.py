@@ -1,12 +1,15 @@
 """Says what Ctrl-C does while a block of code runs."""
 
+import os
 import signal
+import sys
 import threading
 from collections.abc import Callable, Iterator
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from typing import Final
 
 EXIT_INTERRUPTED: Final = 130
+_FINISHING: Final = b"\nFinishing the steps under way. To exit at once, press Ctrl-C again.\n"
 
 
 @contextmanager
@@ -26,3 +29,22 @@ def on_interrupt(handler: Callable[[], None]) -> Iterator[None]:
         yield
     finally:
         signal.signal(signal.SIGINT, previous)
+
+
+@contextmanager
+def defer_interrupt() -> Iterator[None]:
+    """In this block, Ctrl-C raises KeyboardInterrupt only at the end. A second one exits at once."""
+    is_interrupted = False
+
+    def note_interrupt() -> None:
+        nonlocal is_interrupted
+        is_interrupted = True
+        signal.signal(signal.SIGINT, lambda *_: sys.exit(EXIT_INTERRUPTED))
+        # This handler may have interrupted a write to sys.stderr.
+        with suppress(OSError):
+            os.write(2, _FINISHING)
+
+    with on_interrupt(note_interrupt):
+        yield
+    if is_interrupted:
+        raise KeyboardInterrupt

@@ -1,5 +1,6 @@
 """A restored Secret that had an owner counts only if it stays once its controller has answered."""
 
+import signal
 import time
 
 import pytest
@@ -45,6 +46,13 @@ def operator(shop, monkeypatch):
     made = Operator()
     monkeypatch.setattr(time, "sleep", made.sleep)
     return made
+
+
+@pytest.fixture
+def press_ctrl_c():
+    previous = signal.signal(signal.SIGINT, signal.default_int_handler)
+    yield lambda: signal.raise_signal(signal.SIGINT)
+    signal.signal(signal.SIGINT, previous)
 
 
 def delete_with_owner(shop, owner=None, name="db"):
@@ -213,15 +221,46 @@ def test_run_that_finishes_an_interrupted_one_checks_its_secret(shop, operator):
     assert "a controller has changed its keys" in shop.shown
 
 
-def test_interrupted_pause_leaves_the_judgement_to_the_next_run(shop, operator):
+@pytest.mark.parametrize(
+    ("owner", "is_expected"),
+    [
+        (build("Certificate", "db"), True),
+        (build("ExternalSecret", "db", spec=ONCE), True),
+        (build("Ledger", "db"), False),
+    ],
+    ids=["renewed", "consented", "overwritten"],
+)
+def test_ctrl_c_in_the_pause_does_not_change_the_next_runs_result(
+    shop, operator, press_ctrl_c, owner, is_expected
+):
+    secret = delete_with_owner(shop, owner)
+
+    def interrupt_and_overwrite():
+        press_ctrl_c()
+        shop.update(secret, "", data=NEW)
+
+    operator.answer = interrupt_and_overwrite
+    with pytest.raises(KeyboardInterrupt):
+        shop.undo(**PRUNE, answers=["y", "y"])
+    assert shop.read(secret)["data"] == NEW
+    assert "This undo is not complete" in shop.shown
+    assert (RENEWED in shop.shown) == is_expected
+    assert shop.undo(**PRUNE) == (0 if is_expected else 1)
+    assert ("may be the working one, so try it first" in shop.shown) != is_expected
+
+
+def test_second_ctrl_c_ends_the_pause_and_leaves_the_judgement_to_the_next_run(
+    shop, operator, press_ctrl_c
+):
     secret = delete_with_owner(shop)
 
     def overwrite_and_interrupt():
         shop.update(secret, "", data=NEW)
-        raise KeyboardInterrupt
+        press_ctrl_c()
+        press_ctrl_c()
 
     operator.answer = overwrite_and_interrupt
-    with pytest.raises(KeyboardInterrupt):
+    with pytest.raises(SystemExit, match="130"):
         shop.undo(**PRUNE)
     assert "This undo is not complete" in shop.shown
     assert shop.undo(**PRUNE) == 1

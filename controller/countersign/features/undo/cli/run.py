@@ -10,6 +10,7 @@ from functools import partial
 from typing import NamedTuple
 
 from countersign.cli.cluster.kubectl import KubectlClient, run_concurrently
+from countersign.cli.console.interrupts import defer_interrupt
 from countersign.cli.console.open_access import print_open_access
 from countersign.cli.console.printed_commands import format_command
 from countersign.cli.console.terminal import Terminal, style_yellow
@@ -53,7 +54,10 @@ from countersign.features.undo.cli.select.advice import suggest_authors, suggest
 from countersign.features.undo.cli.select.arguments import add_possible_reasons
 from countersign.features.undo.cli.select.deletions import list_records_named
 from countersign.features.undo.cli.select.selection import Selection, SelectionKind
-from countersign.features.undo.cli.verify.custom_resources import warn_of_reverted_values
+from countersign.features.undo.cli.verify.custom_resources import (
+    list_warnings_of_steps,
+    warn_of_reverted_values,
+)
 from countersign.features.undo.cli.verify.judge import (
     check_history,
     forecast,
@@ -271,6 +275,7 @@ def _apply_and_verify(
     terminal = context.terminal
     failed: dict[ObjectLocation, UndoStep] = {}
     unsettled: set[ObjectLocation] = set()
+    results: list[StepResult] = []
     findings = list(plan_findings)
     try:
         if plan.has_work:
@@ -278,14 +283,20 @@ def _apply_and_verify(
             # `apply_plan` fills `failed` as it goes, so that Ctrl-C does not lose the failures.
             unsettled = apply_plan(context, plan, journal, failed)
         terminal.set_progress("Reading the objects back ...")
-        results = verify_steps(context, count_stopped_as_replaced(plan.steps), failed, unsettled)
-        is_marked = journal.mark_undone([result.remaining for result in results])
+        # Only this run can tell that a controller has renewed a restored Secret. Unless it records
+        # that, the next run takes the Secret for somebody else's.
+        with defer_interrupt():
+            steps = count_stopped_as_replaced(plan.steps)
+            results = verify_steps(context, steps, failed, unsettled)
+            is_marked = journal.mark_undone([result.remaining for result in results])
         if not is_marked and any(step.action is UndoAction.REVERT for step in plan.steps):
             findings.append(_build_not_marked_warning(journal))
         terminal.set_progress("Checking what the restored objects need ...")
         return _Outcome(results, judge(context, selection, plan, results, findings))
     except (KeyboardInterrupt, SystemExit, CountersignError) as error:
         _print_unfinished_steps(terminal, plan, failed)
+        not_yet_warned = [result.remaining for result in results if not result.planned.warning]
+        print_findings(terminal, list(list_warnings_of_steps(not_yet_warned, plan.names)))
         if not isinstance(error, CountersignError):
             _warn(
                 terminal, "This undo is not complete. To continue it, run the same command again."
