@@ -31,6 +31,14 @@ def on_interrupt(handler: Callable[[], None]) -> Iterator[None]:
         signal.signal(signal.SIGINT, previous)
 
 
+def offer_immediate_exit() -> None:
+    """For a handler of Ctrl-C that lets work finish: says so, and makes a second Ctrl-C exit."""
+    signal.signal(signal.SIGINT, lambda *_: sys.exit(EXIT_INTERRUPTED))
+    # The handler may have interrupted a write to sys.stderr.
+    with suppress(OSError):
+        os.write(2, _FINISHING)
+
+
 @contextmanager
 def defer_interrupt() -> Iterator[None]:
     """In this block, Ctrl-C raises KeyboardInterrupt only at the end. A second one exits at once."""
@@ -39,10 +47,7 @@ def defer_interrupt() -> Iterator[None]:
     def note_interrupt() -> None:
         nonlocal is_interrupted
         is_interrupted = True
-        signal.signal(signal.SIGINT, lambda *_: sys.exit(EXIT_INTERRUPTED))
-        # This handler may have interrupted a write to sys.stderr.
-        with suppress(OSError):
-            os.write(2, _FINISHING)
+        offer_immediate_exit()
 
     with on_interrupt(note_interrupt):
         yield

@@ -6,14 +6,10 @@ objects are recorded, so that the run can be continued or reversed. A second Ctr
 In this module, `namespaces` maps the names of the plan's usable namespaces to their UIDs.
 """
 
-import os
-import signal
-import sys
 from collections.abc import Mapping, Sequence
 from contextlib import suppress
-from typing import Final
 
-from countersign.cli.console.interrupts import EXIT_INTERRUPTED, on_interrupt
+from countersign.cli.console.interrupts import offer_immediate_exit, on_interrupt
 from countersign.features.undo.cli.apply.binding import delete_newer_claims, restore_claims
 from countersign.features.undo.cli.apply.journal import UndoJournal
 from countersign.features.undo.cli.apply.order import (
@@ -53,8 +49,6 @@ from countersign.features.undo.history.kinds import DEFINITIONS
 from countersign.kube.document import get_mapping, get_uid
 from countersign.kube.errors import CountersignError
 
-_STOPPING: Final = b"\nFinishing the steps under way. To exit at once, press Ctrl-C again.\n"
-
 
 def apply_plan(
     context: Context, plan: Plan, journal: UndoJournal, failed: dict[ObjectLocation, UndoStep]
@@ -66,10 +60,7 @@ def apply_plan(
     writer = Writer(context, journal, plan.steps)
 
     def stop() -> None:
-        signal.signal(signal.SIGINT, lambda *_: sys.exit(EXIT_INTERRUPTED))
-        # This handler may have interrupted a write to sys.stderr.
-        with suppress(OSError):
-            os.write(2, _STOPPING)
+        offer_immediate_exit()
         raise KeyboardInterrupt
 
     with on_interrupt(stop):
