@@ -36,7 +36,7 @@ def test_rows_are_the_objects_that_an_agent_has_removed(cluster, tmp_path):
     cluster.delete(agent, f"{settings}/unprotected").passed()
     cluster.delete(agent, urls["own"]).passed()
     cluster.delete(agent, urls["tried"], dry_run=True).passed()
-    cluster.delete(agent, f"{deployments}?labelSelector=role%3Dcollected").passed()
+    cluster.send(agent, "DELETE", deployments, labelSelector="role=collected").passed()
     cluster.send_with_approval(lambda: cluster.delete(agent, urls["approved"])).passed()
     cluster.delete(agent, urls["denied"]).held()
     cluster.approve(cluster.delete_namespace(agent, shop).held())

@@ -5,6 +5,7 @@ the API server may ask twice. `DeletionCollector` keeps the earliest one.
 """
 
 from datetime import datetime
+from sys import intern
 from typing import Final, NamedTuple
 
 from countersign.api.outcomes import ReviewerVerdict
@@ -83,11 +84,11 @@ class DeletionCollector:
         is_recent = moment is None or moment >= self._since  # An unreadable time hides nothing.
         return AllowedRequest(
             time=time,
-            user=get_string(record, "user"),
-            agents=tuple(map(str, get_list(record, "agents"))),
-            operation=get_string(record, "operation"),
+            user=intern(get_string(record, "user")),
+            agents=tuple(intern(str(agent)) for agent in get_list(record, "agents")),
+            operation=intern(get_string(record, "operation")),
             target=parse_logged_target(record),
-            reason=get_string(record, "reason"),
+            reason=intern(get_string(record, "reason")),
             change_request=get_string(record, "changeRequest"),
             reviewers=tuple(map(str, get_list(record, "reviewers"))),
             is_selected=is_recent and self._filter.matches(record),
