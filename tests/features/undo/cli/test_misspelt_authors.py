@@ -64,3 +64,9 @@ def test_suggested_name_stays_one_word(shop):
     delete(shop, create(shop, "key"), "a; rm x\nb")
     shop.undo(by="a", since=NOW)
     assert "--by 'a; rm x\N{REPLACEMENT CHARACTER}b' (1)" in shop.shown
+
+
+def test_name_in_a_suggested_selection_stays_one_word(shop):
+    shop.delete(create(shop, "key"), "oidc:auth0|5f3a\nb")
+    shop.undo(since=shop.now(), by="")
+    assert "--by 'oidc:auth0|5f3a\N{REPLACEMENT CHARACTER}b' -n shop (1)" in shop.shown

@@ -103,7 +103,8 @@ def suggest_matching_filters(reader: HistoryReader, history: History, namespace:
     counts: Counter[str] = Counter()
     for entry in reader.widen(history, scope).list_entries(scope):
         if entry.is_original_request:
-            flags = f"--by {entry.author} -n {entry.place.effective_namespace}"
+            author = shlex.quote(sanitize_line(entry.author))
+            flags = f"--by {author} -n {entry.place.effective_namespace}"
             counts[flags.removesuffix(" -n ")] += 1
     if counts:
         top = ", ".join(f"{flags} ({count})" for flags, count in counts.most_common(_MAX_LISTED))
