@@ -29,6 +29,7 @@ from countersign.kube.document import (
     render_canonical_json,
 )
 from countersign.kube.times import render_time
+from tests.features.undo.cli._planned_writes import check_writes_against_plan
 from tests.support.fake_kubectl import FakeKubectl
 from tests.support.objects import HOUR, NOW
 
@@ -111,6 +112,8 @@ class FakeRetentionCluster(FakeKubectl):
 
     `refused` maps an object's name to the API server's error for creating it. `may` answers the
     access reviews, which `reviews` collects. It denies no other request.
+
+    Every test fails if `undo` writes an object that its plan did not show (_planned_writes.py).
     """
 
     def __init__(self, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -127,6 +130,7 @@ class FakeRetentionCluster(FakeKubectl):
         binding = build_manifest("ClusterRoleBinding", "countersign-operator")
         self.put(binding | {"subjects": [{"name": "countersign-operator", "namespace": HOME}]})
         monkeypatch.setattr(dialog.time, "sleep", lambda _: self.run_controllers())
+        check_writes_against_plan(monkeypatch)
 
     def add_retained_deletion(
         self,

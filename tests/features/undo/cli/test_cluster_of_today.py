@@ -121,7 +121,8 @@ def test_dry_run_restores_nothing_if_declining_a_namespace_stops_the_undo(shop, 
     if is_deleted_again:
         shop.delete(namespace, by="")
     assert shop.undo(dry_run=True) == 1
-    assert "Dry run: 3 that cannot be undone" in shop.shown
+    skipped = 4 if is_deleted_again else 3  # The absent namespace has a step too.
+    assert f"Dry run: {skipped} that cannot be undone" in shop.shown
     assert ("Several namespaces" in shop.shown) == is_deleted_again
     with pytest.raises(CountersignError, match="--into-existing"):
         shop.undo()

@@ -168,21 +168,14 @@ def _list_claims_of(workloads: Sequence[UndoStep], steps: Sequence[UndoStep]) ->
 def _create_namespaces(
     context: Context, plan: Plan, writer: Writer, steps: Sequence[UndoStep]
 ) -> dict[str, str]:
-    """Creates the namespaces that the plan needs, unless they exist.
+    """Applies the steps that create namespaces.
 
     Returns the UID of each of the plan's namespaces by its name. It leaves out those that are still
     absent, are terminating, or cannot be read.
     """
     live = read_live_objects(context.cluster, plan.namespaces)
     missing = [place for place in live if not isinstance(live[place], Present)]
-    planned = {step.place: step for step in steps}
-    creations = []
-    for place in missing:
-        if place in planned:
-            creations.append(planned[place])
-        else:  # The plan has no copy of it, so it is created without labels and annotations.
-            bare = {"apiVersion": "v1", "kind": "Namespace"}
-            creations.append(UndoStep(UndoAction.RESTORE, place, changes=(), wanted=bare, live={}))
+    creations = [step for step in steps if step.place in missing]
     writer.apply(creations)
     live = {**live, **read_live_objects(context.cluster, missing)}
     for step in writer.drop_failed(creations):

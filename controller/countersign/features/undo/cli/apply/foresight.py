@@ -68,7 +68,8 @@ def skip_infeasible_steps(context: Context, selection: Selection, plan: Plan) ->
             obstacles[place] = notes[0]
     steps = _skip_dependents(_skip_denied(plan.steps, obstacles))
     records = [record for record in plan.records if _keeps_record(record, plan, steps, denied)]
-    return FeasiblePlan(plan._replace(steps=steps, records=records), may_save=saving not in denied)
+    feasible = plan._replace(steps=steps, records=records).drop_unneeded_namespaces()
+    return FeasiblePlan(feasible, may_save=saving not in denied)
 
 
 def _list_requirements(

@@ -40,7 +40,7 @@ from countersign.features.undo.cli.dialog import WaitTimeoutError, wait_until
 from countersign.features.undo.cli.plan.losses import add_questions, spare_owners_of_data
 from countersign.features.undo.cli.plan.notes import NoteReason, StepNote
 from countersign.features.undo.cli.plan.objects import plan_undo_step
-from countersign.features.undo.cli.plan.step import UndoAction, UndoStep
+from countersign.features.undo.cli.plan.step import JoinReason, UndoAction, UndoStep
 from countersign.features.undo.cli.read.blockers import explain_blocked_deletions
 from countersign.features.undo.cli.read.dependents import LiveOwnership
 from countersign.features.undo.cli.read.live import get_object_or_empty, try_reading_live_objects
@@ -207,8 +207,7 @@ class Writer:
             return False
         if step.action is UndoAction.FINISH:  # The interrupted run may have recorded it already.
             return step.recreates and not self._journal.has_history_entry(get_uid(written))
-        # A step without changes creates a bare namespace (applier.py), which is not recorded.
-        return bool(step.changes) and get_uid(written) != get_uid(step.live)
+        return get_uid(written) != get_uid(step.live)
 
     def _save(self, steps: Sequence[UndoStep]) -> list[UndoStep]:
         """Records what the steps will overwrite or delete, and returns those that may proceed."""
@@ -236,6 +235,9 @@ class Writer:
             elif written := self._write(step):
                 self._remember(step.place, written)
                 self._written[step.place] = (step, self._restore_status(step, written))
+                if step.reason in (JoinReason.NAMESPACE_OF_DISK, JoinReason.NAMESPACE_OF_OBJECT):
+                    # After Ctrl-C, the next run would have no step that finishes this namespace.
+                    self._finish_object(step, written)
         except UnsafeReplacementError as error:
             self.fail(step, *error.reasons)
         except MALFORMED_DATA_ERRORS:

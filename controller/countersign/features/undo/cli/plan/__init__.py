@@ -15,7 +15,8 @@ step. A plan comes about in four parts:
    those for Helm's revisions, which `helm_storage.py` parses.
 3. `relink.py`, `autoscalers.py`, `default_classes.py`, `unreadable.py` and `finalizers.py` correct
    the steps for the whole plan. `losses.py` has the rule for objects that stand for data, and
-   `controllers.py` notes what a controller would recreate or overwrite.
+   `controllers.py` notes what a controller would recreate or overwrite. `namespaces.py` adds the
+   absent namespaces that the remaining steps need.
 4. `consent.py` asks the user, and skips the steps that they decline. `privileges.py` and
    `grants.py` find the steps that could give somebody more permissions, which need a question of
    their own. `consent_facts.py` describes them. `question_values.py` shows old and new values.

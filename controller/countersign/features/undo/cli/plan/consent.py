@@ -54,7 +54,7 @@ def confirm_plan(context: Context, selection: Selection, plan: Plan) -> Plan:
     plan = _confirm_privileged_steps(context, plan, privileged)
     plan = _confirm_possible_operators(context, plan)
     plan = _confirm_namespaces(context, plan)
-    return _confirm_single_objects(context, plan)
+    return _confirm_single_objects(context, plan).drop_unneeded_namespaces()
 
 
 def _confirm_single_objects(context: Context, plan: Plan) -> Plan:

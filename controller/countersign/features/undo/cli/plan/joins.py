@@ -1,6 +1,7 @@
-"""Lists the reasons for which an object joins a plan. No other code adds an object.
+"""Lists the reasons for which an object joins a plan.
 
-A plan has more than the user selected: a Deployment brings the deleted Secret that it mounts.
+A plan has more than the user selected: a Deployment brings the deleted Secret that it mounts. The
+only other code that adds objects is namespaces.py, which must first know which steps will write.
 
 To add a reason, give `JoinReason` (step.py) a member, and `_JOINS` a row. The row's function adds
 changes or steps to the draft. If it needs the history of another namespace, it widens the draft's.

@@ -179,6 +179,10 @@ class NoteReason(Enum):
         "To restore into this namespace, whose users can then read the data, run:",
         Rerun.INTO_EXISTING,
     )
+    NAMESPACE_EXCEPTED = (
+        "it is absent, and --except skips it",
+        "To restore the objects in it, run the command without that --except.",
+    )
     WITH_NAMESPACE = "undo stops unless it may restore into namespace {}"
     PRIVILEGED = (
         "it is privileged, and you have not confirmed it",
@@ -205,6 +209,10 @@ class NoteReason(Enum):
         "the history has no copy of it from this deletion",
         "Unless it still exists or `undo` lists it, "
         "recreate it from your own manifests or backups.",
+    )
+    BARE_NAMESPACE = (
+        "the history has no copy of it, so it is created without its labels and annotations. "
+        "Add them yourself, such as those for Pod Security"
     )
     MALFORMED = (
         "its contents or its history entries are malformed",

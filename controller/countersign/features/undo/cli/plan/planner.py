@@ -16,9 +16,10 @@ from countersign.features.undo.cli.plan.draft import Draft
 from countersign.features.undo.cli.plan.finalizers import Blockers, hold_back_operators
 from countersign.features.undo.cli.plan.joins import join_objects
 from countersign.features.undo.cli.plan.losses import add_questions
+from countersign.features.undo.cli.plan.namespaces import add_absent_namespaces
 from countersign.features.undo.cli.plan.notes import NoteReason
 from countersign.features.undo.cli.plan.relink import plan_links_to_owners
-from countersign.features.undo.cli.plan.step import UndoAction, UndoStep, name_objects
+from countersign.features.undo.cli.plan.step import JoinReason, UndoAction, UndoStep, name_objects
 from countersign.features.undo.cli.plan.unreadable import skip_dependents_of_failed_reads
 from countersign.features.undo.cli.plan.volumes import refuse_replacements_that_lose_claims
 from countersign.features.undo.cli.read.dependents import LiveOwnership
@@ -58,21 +59,35 @@ class Plan(NamedTuple):
     @property
     def namespaces(self) -> list[ObjectLocation]:
         """The namespaces into which something is restored."""
-        names = {step.place.effective_namespace for step in self.steps if step.writes}
-        for record in self.records:
-            names.update(record.namespaces)
-        return [ObjectLocation("", "v1", "namespaces", "", name) for name in sorted(names) if name]
+        return _list_namespaces(self.steps, self.records)
+
+    def drop_unneeded_namespaces(self) -> "Plan":
+        """Returns the plan without the namespaces that were added only for steps now skipped."""
+        others = [step for step in self.steps if step.reason is not JoinReason.NAMESPACE_OF_OBJECT]
+        kept = {step.place for step in others}.union(_list_namespaces(others, self.records))
+        steps = [step for step in self.steps if step.place in kept or not step.writes]
+        return self._replace(steps=steps)
+
+
+def _list_namespaces(
+    steps: Sequence[UndoStep], records: Sequence[DeletionRecord]
+) -> list[ObjectLocation]:
+    names = {step.place.effective_namespace for step in steps if step.writes}
+    for record in records:
+        names.update(record.namespaces)
+    return [ObjectLocation("", "v1", "namespaces", "", name) for name in sorted(names) if name]
 
 
 def build_plan(context: Context, selection: Selection) -> Plan:
-    """Returns the plan for a selection, which it builds in five passes.
+    """Returns the plan for a selection, which it builds in six passes.
 
     1. Give a step to each selected object, and to each object that must return with it.
     2. Leave out what `--except` names, and skip what is still being deleted. This comes early,
        because the later passes must know which objects will really return.
     3. Adapt single steps to the other steps and to today's cluster.
     4. Skip the steps that could do harm. This follows pass 3, which can add writes.
-    5. Add questions and warnings. This comes last, so that nobody is asked about a skipped step.
+    5. Add the absent namespaces into which the remaining steps write.
+    6. Add questions and warnings. This comes last, so that nobody is asked about a skipped step.
     """
     if not (selection.changes or selection.records or selection.causes):
         return Plan(steps=(), records=(), changes=(), history=selection.history)
@@ -82,7 +97,7 @@ def build_plan(context: Context, selection: Selection) -> Plan:
     draft = draft._replace(steps=mark_parts(draft.steps))  # Sets `UndoStep.part_of`.
 
     # Pass 2: leave out
-    steps = _drop_excepted_steps(draft, context.options)
+    steps = [step for step in draft.steps if not context.options.is_excepted(step.place)]
     for index, step in enumerate(steps):
         if step.place in selection.unfinished:
             steps[index] = step.skip(NoteReason.STILL_DELETING.of(selection.unfinished[step.place]))
@@ -98,7 +113,13 @@ def build_plan(context: Context, selection: Selection) -> Plan:
     steps, blockers = hold_back_operators(context, draft, steps)
     steps = refuse_replacements_that_lose_claims(context.cluster, steps)
 
-    # Pass 5: ask. A step has only one question, and one about data goes before an add-on's.
+    # Pass 5: add namespaces
+    needed = _list_namespaces(steps, _select_undone_records(selection, steps))
+    steps = add_absent_namespaces(context, history, steps, needed)
+    searched = _list_searched_objects(draft).union(step.place for step in steps)
+    _check_excepted_names(searched, context.options)
+
+    # Pass 6: ask. A step has only one question, and one about data goes before an add-on's.
     exempt_finalizers = context.reader.store.exempt_finalizers
     later_deletions = context.reader.load_bodies(history, _list_later_deletions(steps, history))
     steps = add_questions(LiveOwnership(context.cluster), steps, exempt_finalizers, later_deletions)
@@ -109,7 +130,7 @@ def build_plan(context: Context, selection: Selection) -> Plan:
         records=_select_undone_records(selection, steps),
         changes=draft.changes,
         history=history,
-        searched=_list_searched_objects(draft),
+        searched=searched,
         fully_recorded=frozenset(
             record.target.name for record in selection.records if _is_fully_recorded(record)
         ),
@@ -148,16 +169,14 @@ def _list_searched_objects(draft: Draft) -> frozenset[ObjectLocation]:
     return draft.needed.union(draft.left_deleted, (step.place for step in draft.steps))
 
 
-def _drop_excepted_steps(draft: Draft, options: UndoOptions) -> list[UndoStep]:
-    """Returns the steps that `--except` does not name. A name that matches nothing is an error."""
-    searched = _list_searched_objects(draft)
+def _check_excepted_names(searched: frozenset[ObjectLocation], options: UndoOptions) -> None:
+    """Raises CountersignError if a value of `--except` matches none of the objects."""
     for name in options.without:
         if not any(options.is_named_by(name, place) for place in searched):
             raise CountersignError(
                 f"--except {name!a} matches none of the selected objects, so nothing was changed. "
                 "Correct the name: the plan without --except lists the objects."
             )
-    return [step for step in draft.steps if not options.is_excepted(step.place)]
 
 
 def _select_undone_records(

@@ -62,6 +62,8 @@ class JoinReason(Enum):
     """It is cluster-scoped, and belongs to the restored objects (belonging.py)."""
     NAMESPACE_OF_DISK = auto()
     """It is the absent namespace of a retained PVC."""
+    NAMESPACE_OF_OBJECT = auto()
+    """It is the absent namespace of any other restored object. namespaces.py adds it later."""
 
 
 RECREATIONS: Final = (UndoAction.RESTORE, UndoAction.REPLACE)

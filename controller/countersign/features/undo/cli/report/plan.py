@@ -37,6 +37,7 @@ _JOIN_NOTES: Final = {
     JoinReason.IN_HELM_UPGRADE: "it is part of the same Helm upgrade",
     JoinReason.DISK_OF_OBJECT: "it has the data of a restored object",
     JoinReason.NAMESPACE_OF_DISK: "a restored PVC needs it",
+    JoinReason.NAMESPACE_OF_OBJECT: "it is absent, and a restored object needs it",
 }
 """Why an object is in the plan although nobody asked for it, where no note of its step says so."""
 _STOP: Final = "stop and recreate"
