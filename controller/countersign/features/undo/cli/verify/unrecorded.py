@@ -11,11 +11,12 @@ from enum import Enum, auto
 
 from countersign.api.names import API_ROOT, MANUAL
 from countersign.api.types import ProtectedEnvironment
-from countersign.api.v1alpha1 import parse_agent_identity, parse_environment
+from countersign.api.v1alpha1 import parse_agent_identity
 from countersign.cli.cluster.kubectl import KubectlClient, KubectlError
 from countersign.decision.identify import ActorDirectory, Agent
 from countersign.features.undo.cli.context import Context
 from countersign.features.undo.cli.plan.grants import build_user
+from countersign.features.undo.cli.read.environments import list_recording_environments
 from countersign.features.undo.cli.read.history import History
 from countersign.features.undo.cli.read.history_filter import HistoryFilter
 from countersign.features.undo.cli.read.live import list_all_pages, read_collection
@@ -95,7 +96,7 @@ def select_unrecorded(context: Context, history: History, namespaces: set[str]) 
             if entry.proves_namespace_is_recorded:
                 doubtful.discard(name)
     try:
-        environments = _list_recording_environments(context.cluster) if doubtful else []
+        environments = list_recording_environments(context.cluster) if doubtful else []
         uncovered = _select_uncovered(context.cluster, environments, doubtful, only_certain=True)
         return unrecordable | uncovered
     except KubectlError:
@@ -123,7 +124,7 @@ def _find_what_is_recorded(
     has_proof = any(entry.always or history_filter.by for entry in evidence)
     if has_proof and history_filter.namespace:
         return _Recorded.ALL
-    recording = _list_recording_environments(cluster) if store.is_on else []
+    recording = list_recording_environments(cluster) if store.is_on else []
     if history_filter.namespace:
         uncovered = _select_uncovered(cluster, recording, [history_filter.namespace])
         return _Recorded.NONE if uncovered else _Recorded.ALL
@@ -134,12 +135,6 @@ def _find_what_is_recorded(
         if environment.selector.is_empty and not _select_uncovered(cluster, recording, excluded):
             return _Recorded.ALL
     return _Recorded.SOME if has_proof or recording else _Recorded.NONE
-
-
-def _list_recording_environments(cluster: KubectlClient) -> list[ProtectedEnvironment]:
-    documents = list_all_pages(cluster, f"{API_ROOT}/protectedenvironments")
-    environments = map(parse_environment, documents)
-    return [environment for environment in environments if environment.records_every_deletion]
 
 
 def _select_uncovered(
