@@ -68,6 +68,35 @@ def test_unknown_name_in_kube_system_is_explained(shop, name, namespace):
         shop.undo(name, namespace=namespace)
 
 
+def explain_unknown(shop, name, **flags):
+    with pytest.raises(CountersignError, match="No recorded change") as caught:
+        shop.undo(name, **flags)
+    return str(caught.value)
+
+
+@pytest.mark.parametrize(
+    ("name", "flags"),
+    [("trial", {}), ("shop/key", {}), ("secret/key", {}), ("key", {"namespace": "shop"})],
+)
+def test_unknown_name_is_explained_if_peoples_deletions_are_not_recorded(shop, name, flags):
+    assert "recordDeletions: Always. None has it" in explain_unknown(shop, name, **flags)
+    record_always(shop)
+    assert "recordDeletions" not in explain_unknown(shop, name, **flags)
+
+
+@pytest.mark.parametrize(
+    "namespaces", [{"exclude": ["trial"]}, {"selector": {"matchLabels": {"tier": "production"}}}]
+)
+def test_unknown_name_that_may_be_outside_the_recording_environments_names_them(shop, namespaces):
+    record_always(shop, **namespaces)
+    assert "recordDeletions: Always. These have it: all." in explain_unknown(shop, "trial")
+
+
+def test_unknown_name_is_explained_although_the_environments_cannot_be_read(shop):
+    shop.errors["get", "/protectedenvironments"] = FORBIDDEN
+    assert "recordDeletions: Always. undo cannot read which" in explain_unknown(shop, "trial")
+
+
 @pytest.mark.parametrize("flags", [ALL, {"by": "argo", "since": NOW}])
 def test_copy_from_beside_an_approval_does_not_make_its_namespace_recorded(shop, flags):
     key = create(shop, "key")

@@ -6,11 +6,15 @@
 """
 
 from collections.abc import Mapping, Sequence
+from itertools import product
 from typing import assert_never
 
+from countersign.api.names import MANUAL
+from countersign.cli.cluster.kubectl import KubectlError
 from countersign.features.undo.cli.context import Context
 from countersign.features.undo.cli.read.cascades import read_cascades
 from countersign.features.undo.cli.read.coverage import mention_gaps
+from countersign.features.undo.cli.read.environments import list_recording_environments
 from countersign.features.undo.cli.read.history import History
 from countersign.features.undo.cli.read.history_filter import (
     HistoryFilter,
@@ -85,9 +89,37 @@ def add_possible_reasons(
             f"Most of what people delete in namespace {min(unrecorded)} is never recorded. "
             "Restore it from your own manifests or backups."
         )
-    lines = [str(error), explain_unknown_name(context, history_filter)]
+    lines = [str(error), _explain_unrecorded(context, named)]
+    lines.append(explain_unknown_name(context, history_filter))
     lines += mention_gaps(context, history_filter)
     return UnknownNameError("\n".join(line for line in lines if line))
+
+
+def _explain_unrecorded(context: Context, namespaces: set[str]) -> str:
+    """Returns a message if people's deletions may not be recorded in the namespaces, or else "".
+
+    A deleted namespace has no labels left, so only its name can show that an environment covers it.
+    """
+    if not context.reader.store.is_on:
+        return ""  # The setting would not help.
+    try:
+        environments = list_recording_environments(context.cluster)
+    except KubectlError:
+        which = "undo cannot read which have it"
+    else:
+        uncovered = set(namespaces)
+        for name, environment in product(namespaces, environments):
+            if environment.covers_namespace(name, {"kubernetes.io/metadata.name": name}):
+                uncovered.discard(name)
+        if not uncovered:
+            return ""
+        names = ", ".join(sorted(environment.meta.name for environment in environments))
+        which = f"These have it: {names}" if names else "None has it in this cluster"
+    return (
+        "What a person or pipeline deletes without approval is recorded only in environments "
+        f"with recordDeletions: Always. {which}. "
+        f"See {MANUAL}operations/undo.md#record-every-deletion"
+    )
 
 
 def _select_by_filter(
