@@ -31,6 +31,7 @@ EARLIER = (
     "9926b485",
     "47a7c422",
     "d65a1d59",
+    "68731625",
 )
 FIRST, SECOND, THIRD, FOURTH, FIFTH, SIXTH = EARLIER[:6]
 
