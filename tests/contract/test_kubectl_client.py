@@ -18,10 +18,16 @@ from functools import partial
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from pathlib import Path
 from select import select
+from urllib.parse import parse_qs, urlsplit
 
 import pytest
 
-from countersign.cli.cluster.kubectl import Kubectl, KubectlError, run_concurrently
+from countersign.cli.cluster.kubectl import (
+    Kubectl,
+    KubectlError,
+    list_countersign_objects,
+    run_concurrently,
+)
 from tests.controlplane import binaries, waiting
 from tests.controlplane.pki import Authority
 from tests.controlplane.progress import Progress
@@ -229,6 +235,16 @@ def test_request_has_the_login_the_impersonation_and_the_path_of_the_server(
     assert sent["path"] == f"/k8s/clusters/c-1{path}"
     names = ("Authorization", "Impersonate-User", "Impersonate-Group")
     assert [sent["headers"][name] for name in names] == ["Bearer secret", "bob", "dev"]
+
+
+def test_list_through_the_proxy_keeps_its_field_selector(server):
+    selector = "spec.requester.username=oidc:a+b&c@example.com,status.outcome!=Expired"
+    server.answers.append((200, {}, '{"items": [{"kind": "ChangeRequest"}]}'))
+    kubectl = Kubectl()
+    with kubectl.share_login():
+        assert list_countersign_objects(kubectl, "changerequests", selector)
+    [request] = server.requests
+    assert parse_qs(urlsplit(request["path"]).query) == {"fieldSelector": [selector]}
 
 
 def test_request_goes_through_the_proxy_url(connect, server, stack, tmp_path):

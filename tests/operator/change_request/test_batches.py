@@ -7,7 +7,7 @@ import pytest
 from countersign.api.types import Target
 from countersign.kube.api import ApiError
 from countersign.operator.change_request.batches import split_into_batches
-from tests.operator._rounds import list_event_reasons, reconcile_requests
+from tests.operator._rounds import SECOND, list_event_reasons, reconcile_requests
 from tests.support.objects import build_change_request
 from tests.support.operator import OperatorHarness
 from tests.support.replicas import get_change_request_name
@@ -71,6 +71,17 @@ def test_requests_in_one_namespace_and_its_own_deletion_take_turns(story, operat
     assert names == [["payments"], ["payments", "shop"], ["b"], ["a"]]
 
 
+def test_deletion_of_a_namespace_waits_for_an_earlier_request_inside_it():
+    targets = [
+        Target("", "v1", "persistentvolumeclaims", "data", "shop"),
+        Target("", "v1", "namespaces", "shop"),
+        Target("", "v1", "namespaces", "payments"),
+    ]
+    pvc, shop, payments = (build_change_request(target=target) for target in targets)
+    batches = split_into_batches([pvc, shop, payments], lambda _: True)
+    assert list(batches) == [[pvc], [shop, payments]]
+
+
 def test_deletion_of_a_cluster_scoped_target_runs_alone(story, operator, monkeypatch):
     requests = [request_namespace(story, name) for name in "ab"]
     requests.append(request_object(story, "persistentvolumes", "disk", ""))
@@ -92,6 +103,24 @@ def test_failure_is_raised_once_the_rest_of_its_batch_is_done(story, operator, m
     with pytest.raises(type(error)):
         reconcile_requests(operator)
     assert list_event_reasons(operator) == ["Approved"]
+
+
+def test_failed_request_is_retried_only_after_a_pause(story, operator):
+    request = request_namespace(story, "shop")
+    write = ("PATCH", build_api_path("changerequests", f"{request}/status"))
+    operator.api.failing[write] = ApiError(500, "no")
+    snapshot = story.world.snapshot()  # Another snapshot would make every request due.
+    with pytest.raises(ApiError):
+        operator.reconcile_once(operator.lifecycle, snapshot)
+    del operator.api.failing[write]
+
+    due = operator.reconcile_once(operator.lifecycle, snapshot)
+    assert operator.api.calls.count(write) == 1
+    assert due == operator.clock.now() + SECOND
+
+    operator.clock.forward(SECOND)
+    operator.reconcile_once(operator.lifecycle, snapshot)
+    assert operator.api.calls.count(write) == 2
 
 
 def test_inventories_share_a_limit_on_concurrent_lists(story, monkeypatch):
