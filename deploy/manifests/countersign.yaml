@@ -1050,7 +1050,7 @@ rules:
 - {apiGroups: [provisioning.cattle.io], resources: [clusters], verbs: [get, list]}
 - {apiGroups: [psmdb.percona.com], resources: [perconaservermongodbs], verbs: [get, list]}
 - {apiGroups: [pxc.percona.com], resources: [perconaxtradbclusters], verbs: [get, list]}
-- {apiGroups: [rabbitmq.com], resources: [queues, rabbitmqclusters], verbs: [get, list]}
+- {apiGroups: [rabbitmq.com], resources: [queues, rabbitmqclusters, superstreams], verbs: [get, list]}
 - {apiGroups: [redis.redis.opstreelabs.in], resources: [redis, redisclusters, redisreplications], verbs: [get, list]}
 - {apiGroups: [scylla.scylladb.com], resources: [scyllaclusters], verbs: [get, list]}
 # Its finalizers protect a VolumeSnapshot, and a change request needs a readable target.

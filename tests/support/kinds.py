@@ -39,6 +39,7 @@ VERSIONS = {
     "runtimeclasses": "node.k8s.io/v1",
     "things": "example.com/v1",
     "rabbitmqclusters": "rabbitmq.com/v1beta1",
+    "superstreams": "rabbitmq.com/v1alpha1",
     "kafkatopics": "kafka.strimzi.io/v1",
 }
 Json: TypeAlias = dict[str, Any]

@@ -65,6 +65,12 @@ def test_owner_of_what_is_never_own_work_requires_approval(story):
     assert "Kafka topic orders" in read_warnings(story, approve_deletion(story, "services"))
 
 
+def test_super_stream_requires_approval_even_as_the_agents_own(story):
+    """It has no finalizer, but owns Queues. A preview's copy can name production's queues."""
+    create_object(story, "superstreams")
+    assert request_deletion(story, "superstreams").reason is Reason.PENDING
+
+
 def test_long_chain_is_listed_to_its_end_outside_the_statement(story):
     create_object(story, "services", "link-0")
     for number in range(30):

@@ -94,6 +94,7 @@ _KNOWN_OWNERS: Final = (
     # Custom resources that own message queues and topics.
     _define_kind_that_owns_data("rabbitmqclusters.rabbitmq.com", "RabbitMQ cluster"),
     _define_kind_that_owns_data("queues.rabbitmq.com", "RabbitMQ queue"),
+    _define_kind_that_owns_data("superstreams.rabbitmq.com", "RabbitMQ super stream"),
     _define_kind_that_owns_data("kafkas.kafka.strimzi.io", "Kafka cluster"),
     _define_kind_that_owns_data("kafkanodepools.kafka.strimzi.io", "Kafka node pool"),
     _define_kind_that_owns_data("kafkatopics.kafka.strimzi.io", "Kafka topic"),

@@ -33,7 +33,7 @@ UNRETAINABLE_KINDS: Final = GITOPS_KINDS | frozenset(
         "management.cattle.io": ("clusters",),
         "objectbucket.io": ("objectbucketclaims",),
         "provisioning.cattle.io": ("clusters",),
-        "rabbitmq.com": ("queues",),
+        "rabbitmq.com": ("queues", "superstreams"),
     }.items()
     for resource in resources
 )

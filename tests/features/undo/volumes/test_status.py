@@ -60,6 +60,12 @@ async def describe_losses(api):
     ]
 
 
+async def test_review_says_that_a_super_stream_cannot_be_retained():
+    target = Target("rabbitmq.com", "v1alpha1", "superstreams", "events", "shop")
+    lost = await describe_unretainable_data(ServedKinds(), {}, target)
+    assert lost == ("RabbitMQ super stream events",)
+
+
 async def test_group_that_is_served_without_the_kind_is_no_error():
     api = ServedKinds("argoproj.io/v1alpha1", "tekton.dev/v1", "velero.io/v2alpha1")
     api.serve("velero.io/v1", "backups", [{"name": "nightly"}])
