@@ -48,7 +48,7 @@ class ApiServerHost:
         for name, text in render_authorizer_files(site, [build_identity("kiro")]).items():
             (self.cluster / name).write_text(text)
 
-    def timer(self):
+    def timer(self, status=0):
         env = {"PATH": f"{self._bin}:{os.environ['PATH']}", "CLUSTER": str(self.cluster)}
         done = subprocess.run(
             [ROOT / "deploy/authorizer-files", self.folder],
@@ -57,7 +57,7 @@ class ApiServerHost:
             text=True,
             check=False,
         )
-        assert done.returncode == 0, done.stderr
+        assert done.returncode == status, done.stderr
         return done
 
     def names_its_kubeconfig(self):
@@ -78,6 +78,11 @@ def test_delivery_script_copies_the_generated_authorizer_config_files_unchanged(
         assert (host.folder / name).read_bytes() == (host.cluster / name).read_bytes()
     again = host.timer()
     assert (again.stdout, again.stderr) == ("", "")
+
+
+def test_rejected_text_cannot_forge_a_line_or_steer_the_terminal(host):
+    (host.cluster / CONFIGURATION_FILE).write_text("x\\nnew: forged\x1b[2K\n")
+    assert host.timer(status=1).stderr.endswith(" 1:x\\nnew: forged^[[2K\n")
 
 
 def test_documented_repair_after_a_ca_change_updates_the_authorization_config(host):
