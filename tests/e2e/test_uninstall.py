@@ -444,7 +444,11 @@ def test_documented_uninstall_steps_remove_every_trace(own: Cluster, before: Inv
     printed = [line for line in done.stdout.splitlines() if line.startswith("  kubectl delete ")]
     removed = run_as(own, "alice", "bash", "-euc", "\n".join(printed))
     assert removed.returncode == 0, removed.stderr
-    assert "kubectl delete" not in run_as(own, "alice", REMOVE_RECORDS, "--yes").stdout
+    again = run_as(own, "alice", REMOVE_RECORDS, "--yes")
+    assert again.returncode == 0, again.stderr
+    assert "kubectl delete" not in again.stdout
+    assert "retained these volumes" not in again.stdout
+    assert "skipped" not in again.stderr
     own.api.delete(path("namespaces", made))
     own.api.wait_gone(path("namespaces", made), timeout=60)
     after = Inventory.of(own.api)

@@ -38,6 +38,7 @@ OWN_CLUSTER = {
         "test_install",
         "test_last_resort",
         "test_manifests",
+        "test_remove_records",
         "test_team_in_git",
         "test_tutorial",
         "test_undo_pages",
