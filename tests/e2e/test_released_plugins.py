@@ -144,7 +144,16 @@ def dialect(release):
     dialect = NEW_DIALECT._replace(write_as_an_agent=script)
     if release in EARLIER[: EARLIER.index("d65a1d59") + 1]:
         return dialect
-    return dialect._replace(restored="An undo began at")
+    dialect = dialect._replace(restored="An undo began at")
+    if release == "68731625":
+        return dialect
+    # dea96f50 sorted the plugin's modules into folders.
+    return dialect._replace(
+        classify_a_denial=dialect.classify_a_denial.replace(
+            "cli.dry_run_deletion", "cli.cluster.dry_run_deletion"
+        ),
+        write_as_an_agent=script.replace("cli.kubectl", "cli.cluster.kubectl"),
+    )
 
 
 @pytest.fixture(scope="module")
