@@ -16,14 +16,11 @@ from countersign.cli.console.terminal import Terminal
 from countersign.decision_log.collector_formats import NoRecordError
 from countersign.decision_log.files import EndlessLineError, open_log_as_text, read_log_entries
 from countersign.decision_log.filters import RecordFilter
-from countersign.decision_log.reader import (
-    EARLIEST_TIME,
-)
+from countersign.decision_log.reader import EARLIEST_TIME
 from countersign.kube.errors import CountersignError
 
 _PROGRESS_DELAY_SECONDS: Final = 2.0
 """Progress is shown once reading has taken this many seconds."""
-
 
 T = TypeVar("T")
 
