@@ -34,7 +34,7 @@ def kubectl(tmp_path, monkeypatch):
         (["wait", "--context=prod", "delete-namespace-b"], [NAMES[1], ":4"]),
         (["wait", "--context=prod", NAMES[0], "--", ""], [":0"]),
         (["approve", "--context", "--comment", "x", ""], [":4"]),
-        (["log", ""], ["show", "verify", ":4"]),
+        (["log", ""], ["show", "verify", "deletions", ":4"]),
         (["log", "verify", ""], [":0"]),
         (["log", "nonsense", "-"], [":4"]),
         (["nonsense", "-"], [":4"]),

@@ -129,7 +129,7 @@ def test_operator_is_not_restored_while_it_would_finish_the_deletion(cluster, wi
     ledger, _ = cluster.add_ledger("bank", **HELD)
     cluster.uninstall()
     assert cluster.undo(**PRUNE, **options) == 1
-    assert "an operator that finishes deleting" in cluster.shown
+    assert "let an operator finish deleting" in cluster.shown
     assert {"ClusterRole", "ClusterRoleBinding", "Deployment"} < set(cluster.list_absent())
     held = cluster.read(ledger)
     assert (is_terminating(held), held["metadata"]["finalizers"]) == (True, HELD["finalizers"])
