@@ -10,7 +10,11 @@ import pytest
 
 from countersign.api.types import ProtectFrom
 from countersign.kube.api import ApiError
-from countersign.policies.self_protection.webhook_shape import MUTATED_CONFIGURATION_MESSAGE
+from countersign.policies.objects import AdmissionObject
+from countersign.policies.self_protection.webhook_shape import (
+    MUTATED_CONFIGURATION_MESSAGE,
+    build_same_webhook_structure_cel,
+)
 from tests.operator.protection._protected import (
     API,
     CONFIGURATION,
@@ -128,6 +132,45 @@ async def test_own_policy_gets_a_minute_to_accept_a_new_structure_only(world):
     fail_writes(world, CONFIGURATION, ApiError(403, MUTATED_CONFIGURATION_MESSAGE))
     assert not await falls_back(world, "kiro", protect_from=ProtectFrom.PEOPLE)
     assert await falls_back(world)
+
+
+def deny_structures_that_the_policy_lacks(world):
+    """Acts as our stored policy does. Returns a list that gets an item for each denial."""
+    denials = []
+
+    def check_structure(path, document):
+        if path == CONFIGURATION:
+            validations = world.api.objects[f"{POLICIES}/countersign-guards"]["spec"]["validations"]
+            [structure] = build_same_webhook_structure_cel(AdmissionObject(document))
+            if not any(structure in validation["expression"] for validation in validations):
+                denials.append(path)
+                raise ApiError(403, MUTATED_CONFIGURATION_MESSAGE)
+        add_unknown_default(path, document)
+
+    world.api.policy = check_structure
+    return denials
+
+
+@pytest.mark.parametrize("change", [{"protect_from": ProtectFrom.PEOPLE}, {"bundle": b"ANOTHER"}])
+@pytest.mark.parametrize("mutating", [True, False])
+async def test_fallback_ends_without_delay_after_a_new_structure_was_reverted(change, mutating):
+    """The policies then expect a structure that was never stored, and deny the stored one."""
+    world = ProtectedCluster(mutating=mutating)
+    await world.maintain()
+    fail_writes(world, CONFIGURATION, ApiError(403, "denied"))
+    assert await falls_back(world, "kiro", **change)
+    denials = deny_structures_that_the_policy_lacks(world)
+    await world.maintain("kiro", "new")
+    assert 1 <= len(denials) <= 2
+    assert "stand-in" not in str(list(world.get_admission_objects()))
+
+
+async def test_retries_of_the_configuration_do_not_delay_a_new_agents_policies(world):
+    fail_writes(world, CONFIGURATION, ApiError(403, MUTATED_CONFIGURATION_MESSAGE))
+    assert await falls_back(world)
+    written = [path for _, path in world.api.writes()]
+    before_policy = written[: written.index(f"{POLICIES}/countersign-agents")]
+    assert before_policy.count(CONFIGURATION) <= 2
 
 
 async def test_obsolete_policies_stay_while_the_configuration_is_retried(world):

@@ -258,9 +258,12 @@ class AdmissionObjectWriter:
     async def _apply_webhooks_if_policies_accept(
         self, configuration: AdmissionObject, semaphore: asyncio.Semaphore
     ) -> None:
-        """Write the webhook configuration if the loaded policies already accept its structure.
+        """Write the webhook configuration before the policies, if its structure has not changed.
 
         It then takes effect immediately. If this fails, `apply_admission_objects` tries again.
+
+        There is only one attempt, because the policies may expect a structure that was never
+        stored. They would deny every retry, and are not updated until this method has returned.
         """
         before = self._last_writes.get(configuration.path)
         if (
@@ -269,7 +272,7 @@ class AdmissionObjectWriter:
             and build_same_webhook_structure_cel(before.guard)
             == build_same_webhook_structure_cel(configuration)
         ):
-            await self._apply_if_changed(configuration, semaphore)
+            await self._apply_if_changed(configuration, semaphore, attempts=1)
 
     def _needs_write(self, desired_object: AdmissionObject) -> bool:
         return (
@@ -278,7 +281,10 @@ class AdmissionObjectWriter:
         )
 
     async def _apply_if_changed(
-        self, desired_object: AdmissionObject, semaphore: asyncio.Semaphore
+        self,
+        desired_object: AdmissionObject,
+        semaphore: asyncio.Semaphore,
+        attempts: int = _POLICY_LOAD_ATTEMPTS,
     ) -> ApiError | None:
         """Writes the object if it has changed.
 
@@ -288,7 +294,7 @@ class AdmissionObjectWriter:
         async with semaphore, self._locks[desired_object.path]:
             if self._needs_write(desired_object):
                 try:
-                    await self._apply_with_retry(desired_object)
+                    await self._apply_with_retry(desired_object, attempts)
                 except ApiError as error:
                     if error.is_transient:
                         # The write may be stored, so the previous one must not be restored.
@@ -394,19 +400,16 @@ class AdmissionObjectWriter:
             desired_object, response, previous_write, checked_resource_version
         )
 
-    async def _apply_with_retry(self, desired_object: AdmissionObject) -> None:
+    async def _apply_with_retry(self, desired_object: AdmissionObject, attempts: int) -> None:
         """Writes a changed object, and retries while the loaded policies reject its structure.
 
         Raises ApiError.
         """
-        for attempt in range(1, _POLICY_LOAD_ATTEMPTS + 1):
+        for attempt in range(1, attempts + 1):
             try:
                 await self._apply_once(desired_object)
             except ApiError as error:
-                if (
-                    MUTATED_CONFIGURATION_MESSAGE not in str(error)
-                    or attempt == _POLICY_LOAD_ATTEMPTS
-                ):
+                if MUTATED_CONFIGURATION_MESSAGE not in str(error) or attempt == attempts:
                     raise
                 await asyncio.sleep(self._pause)
             else:
