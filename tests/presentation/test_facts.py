@@ -19,13 +19,14 @@ from countersign.presentation.details import (
     format_status_message,
     list_request_details,
 )
-from countersign.presentation.facts import list_key_facts_for_reviewer
+from countersign.presentation.facts import describe_deletion, list_key_facts_for_reviewer
 from countersign.presentation.request_view import parse_change_request_view
 from countersign.presentation.severity import (
     is_low_risk,
     must_reviewer_type_target_name,
     sort_by_severity,
 )
+from countersign.presentation.summary import format_effect_for_table_cell
 from countersign.presentation.text import Alert
 from countersign.presentation.timeline import build_timeline
 from countersign.presentation.titles import format_title_with_cluster
@@ -33,11 +34,14 @@ from tests.support.objects import KIRO, NOW, build_change_request
 from tests.support.signing_desk import build_reviewed_status
 
 WEEK = "Kept for 7d after the deletion: "
-RESTORABLE = "Restorable until 2026-11-29, then lost."
+RESTORABLE = "Restorable until 2026-11-29."
+RETAINED = "Restorable until 2026-11-29, then lost."
 NAMESPACE = ("", "namespaces")
 CLAIM = ("", "persistentvolumeclaims")
-OPERATORS = "Operators may permanently delete what custom resources stand for."
-SECRETS = f"{OPERATORS} Secrets: cannot be listed."
+CUSTOM = "If there are custom resources, deleting them can permanently delete data elsewhere, such as a database."
+LOST_SECRETS = "Countersign cannot list Secrets. Assume that they are lost."
+RESTORED_SECRETS = "Countersign cannot list Secrets, but can restore them."
+SECRETS = f"{CUSTOM} {LOST_SECRETS}"
 UNCOPIED = "all Secrets; any ServiceAccounts, policies, Jobs and custom resources."
 EVERYTHING = "every object in the namespace."
 
@@ -57,7 +61,7 @@ def read_facts(request):
         (
             NAMESPACE,
             f"{WEEK}1 volume, 500 GiB; every object in it, with Secrets (not counted).",
-            f"500 GiB on 1 volume. {RESTORABLE} 2 Pods. Also restorable. {OPERATORS} Secrets: cannot be listed, but can be restored.",
+            f"500 GiB on 1 volume. {RETAINED} 2 Pods. Also restorable. {CUSTOM} {RESTORED_SECRETS}",
             False,
         ),
         (
@@ -69,7 +73,7 @@ def read_facts(request):
         (
             NAMESPACE,
             f"{WEEK}3 volumes, 1.5 GiB.",
-            f"1.5 GiB on 3 volumes. {RESTORABLE} Permanently lost: {UNCOPIED} 2 Pods. {SECRETS}",
+            f"1.5 GiB on 3 volumes. {RETAINED} Permanently lost: {UNCOPIED} 2 Pods. {SECRETS}",
             True,
         ),
         (
@@ -81,7 +85,7 @@ def read_facts(request):
         (
             NAMESPACE,
             f"{WEEK}1 volume, 1 GiB. Lost for good: every object in it.",
-            f"1 GiB on 1 volume. {RESTORABLE} Permanently lost: {EVERYTHING} 2 Pods. {SECRETS}",
+            f"1 GiB on 1 volume. {RETAINED} Permanently lost: {EVERYTHING} 2 Pods. {SECRETS}",
             True,
         ),
         (
@@ -108,7 +112,7 @@ def read_facts(request):
         (
             CLAIM,
             "Kept until 2026-11-29: 1 volume, 1 GiB.",
-            f"1 GiB on 1 volume. {RESTORABLE}",
+            f"1 GiB on 1 volume. {RETAINED}",
             False,
         ),
         (
@@ -169,7 +173,7 @@ def test_review_of_a_namespace_says_when_custom_resources_were_listed_once_that_
     recent = make_namespace_deletion_listed(10)
     old = make_namespace_deletion_listed(11)
     assert SECRETS in read_facts(recent)["Deletes"]
-    note = f"{OPERATORS} They were listed 11 minutes ago."
+    note = f"{CUSTOM} Checked 11 minutes ago."
     assert note in read_facts(old)["Deletes"]
     assert (note,) in describe_batch([recent, old], NOW).caveats
 
@@ -222,6 +226,39 @@ def test_seemingly_empty_namespace_gets_a_secrets_warning_unless_the_requester_c
     assert list_deleted_resources_for_table(request) == []
 
 
+def make_empty_namespace_deletion(objects):
+    status = {**build_reviewed_status(madeBy="dave"), "impact": {}, "kept": f"{WEEK}{objects}."}
+    return make_deletion(status, losses=Losses(0, 0))
+
+
+def list_red_parts(lines):
+    return [part for line in lines for part in line if isinstance(part, Alert)]
+
+
+def test_restorable_secrets_are_not_red_and_a_batch_mentions_them_once():
+    request = make_empty_namespace_deletion("every object in it, with Secrets (not counted)")
+    deletes = describe_deletion(request, NOW)
+    assert deletes.text == (
+        f"The namespace, which has no workloads or Services. {RESTORABLE} {CUSTOM} {RESTORED_SECRETS}"
+    )
+    assert list_red_parts(deletes.lines) == []
+    assert format_effect_for_table_cell(request, NOW) == ("restorable",)
+    assert is_low_risk(request, NOW)
+    batch = describe_batch([request] * 3, NOW)
+    assert (RESTORED_SECRETS,) in batch.caveats
+    assert "Secrets" not in str([row.lines for row in batch.rows])
+
+
+def test_unrestorable_secrets_are_red_in_the_review_and_in_their_own_rows_of_a_batch():
+    lost = make_empty_namespace_deletion("every object in it but Secrets")
+    restorable = make_empty_namespace_deletion("every object in it, with Secrets (not counted)")
+    assert list_red_parts(describe_deletion(lost, NOW).lines) == [LOST_SECRETS]
+    assert list_red_parts([format_effect_for_table_cell(lost, NOW)]) == ["Secrets unknown"]
+    assert not is_low_risk(lost, NOW)
+    rows = describe_batch([lost, restorable, lost], NOW).rows
+    assert [list_red_parts(row.lines) for row in rows] == [[LOST_SECRETS], [], [LOST_SECRETS]]
+
+
 def test_reviewers_see_that_an_agent_modified_the_object_even_if_the_history_lost_the_write():
     status = build_reviewed_status(madeAt="2026-11-01T12:00:00Z", madeBy="dave", modifiedBy="kiro")
     assert (
@@ -244,7 +281,7 @@ def test_reviewers_see_the_names_of_secrets_that_workloads_use():
 )
 def test_restore_deadline_is_shown_as_a_date_only_if_the_date_is_unambiguous(span, when):
     request = make_deletion({"losses": [], "kept": f"Kept for {span} after the deletion: a copy."})
-    assert f"Restorable {when}, then lost." in read_facts(request)["Deletes"]
+    assert f"Restorable {when}." in read_facts(request)["Deletes"]
 
 
 @pytest.mark.parametrize(

@@ -42,10 +42,7 @@ def list_namespace_contents(change_request: RequestView) -> list[ContentsView]:
 
 
 def summarize_namespace_objects(change_request: RequestView, *, skip_pvcs: bool) -> str:
-    """Counts the target's objects, as in "2 Deployments, 1 Service, 4 Pods".
-
-    Returns "" for a namespace without any.
-    """
+    """Counts the target's objects, as in "2 Deployments, 1 Service, 4 Pods"."""
     if not change_request.target.is_namespace:
         kind = format_kind(change_request.target)
         return "1 object" if kind == change_request.target.resource else f"1 {kind}"
@@ -61,7 +58,7 @@ def summarize_namespace_objects(change_request: RequestView, *, skip_pvcs: bool)
     )
     if has_lost_pods and not summary:
         return "Objects other than Pods"
-    return summary
+    return summary or "The namespace, which has no workloads or Services"
 
 
 def describe_custom_resources(namespace_deletions: Iterable[RequestView], now: datetime) -> str:
@@ -69,11 +66,11 @@ def describe_custom_resources(namespace_deletions: Iterable[RequestView], now: d
 
     The operator lists the others only once, so this also says if that was long ago.
     """
-    warning = "Operators may permanently delete what custom resources stand for."
+    warning = "If there are custom resources, deleting them can permanently delete data elsewhere, such as a database."
     listed_at = min((request.review.at or now for request in namespace_deletions), default=now)
     if now - listed_at <= _RECENT_LISTING:
         return warning
-    return f"{warning} They were listed {format_time_ago(listed_at, now)}."
+    return f"{warning} Checked {format_time_ago(listed_at, now)}."
 
 
 def describe_secrets(namespace_deletions: Iterable[RequestView]) -> str:
@@ -82,8 +79,8 @@ def describe_secrets(namespace_deletions: Iterable[RequestView]) -> str:
     Countersign has no permission to list Secrets, but can record each one as it is deleted.
     """
     if all(map(are_secrets_restorable, namespace_deletions)):
-        return "Secrets: cannot be listed, but can be restored."
-    return "Secrets: cannot be listed."
+        return "Countersign cannot list Secrets, but can restore them."
+    return "Countersign cannot list Secrets. Assume that they are lost."
 
 
 def may_namespace_contain_only_secrets(change_request: RequestView) -> bool:
@@ -100,6 +97,12 @@ def may_namespace_contain_only_secrets(change_request: RequestView) -> bool:
         and not change_request.volumes
         and all(each.resource == "configmaps" for each in list_namespace_contents(change_request))
     )
+
+
+def may_lose_unseen_secrets(change_request: RequestView) -> bool:
+    """Whether the namespace looks empty, but may hold Secrets that cannot be restored."""
+    is_restorable = are_secrets_restorable(change_request)
+    return may_namespace_contain_only_secrets(change_request) and not is_restorable
 
 
 def list_deleted_resources_for_table(change_request: RequestView) -> list[ResourceRow]:

@@ -21,7 +21,7 @@ from countersign.presentation.change_requests import format_time_ago
 from countersign.presentation.contents import (
     describe_custom_resources,
     describe_secrets,
-    may_namespace_contain_only_secrets,
+    may_lose_unseen_secrets,
     summarize_namespace_objects,
 )
 from countersign.presentation.kinds import RequestKind, find_kind
@@ -204,13 +204,13 @@ def _describe_object_recovery(
     if not recoverability.are_objects_restorable:
         restorable = ""
     elif recoverability.is_manifest_only:
-        restorable = f" Its manifest is restorable {recoverability.deadline}, then lost."
+        restorable = f" Its manifest is restorable {recoverability.deadline}."
     elif recoverability.is_data_restorable and not recoverability.lost:
         restorable = " Also restorable."
     else:
-        restorable = f" Restorable {recoverability.deadline}, then lost."
+        restorable = f" Restorable {recoverability.deadline}."
     emphasis = str if recoverability.data else Strong
-    lines: list[Line] = [(emphasis(f"{objects or 'No workloads or Services'}."), restorable)]
+    lines: list[Line] = [(emphasis(f"{objects}."), restorable)]
     if target.kind == "services" and change_request.load_balancers:
         lines.append(
             (
@@ -223,7 +223,7 @@ def _describe_object_recovery(
         return lines
     lines.append((describe_custom_resources([change_request], now),))
     secrets = describe_secrets([change_request])
-    if may_namespace_contain_only_secrets(change_request):
+    if may_lose_unseen_secrets(change_request):
         warning = " The namespace may hold the only copy of a key or password."
         return [*lines, (Alert(secrets), warning)]
     return [*lines, (secrets,)]

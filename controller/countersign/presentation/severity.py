@@ -8,7 +8,7 @@ from datetime import datetime
 from typing import Final
 
 from countersign.api.outcomes import UsageState
-from countersign.presentation.contents import may_namespace_contain_only_secrets
+from countersign.presentation.contents import may_lose_unseen_secrets
 from countersign.presentation.production import find_signs_of_production
 from countersign.presentation.recoverability import assess_recoverability
 from countersign.presentation.request_view import RequestView
@@ -56,7 +56,7 @@ def is_low_risk(change_request: RequestView, now: datetime) -> bool:
     return not (
         must_reviewer_type_target_name(change_request, now)
         or list_warnings(change_request, now)
-        or may_namespace_contain_only_secrets(change_request)
+        or may_lose_unseen_secrets(change_request)
         or change_request.also_tried
     )
 

@@ -6,7 +6,7 @@ from typing import Final
 
 from countersign.presentation.contents import (
     describe_secrets,
-    may_namespace_contain_only_secrets,
+    may_lose_unseen_secrets,
     summarize_namespace_objects,
 )
 from countersign.presentation.facts import PERMANENTLY_LOST, describe_volume_pvc
@@ -54,13 +54,13 @@ def summarize_effect_of_change(
         if recoverability.are_objects_restorable:
             what = "manifest restorable" if recoverability.is_manifest_only else "restorable"
             restorable = f", {what} {recoverability.deadline}"
-        parts.append(f"{objects or 'No workloads or Services'}{restorable}.")
+        parts.append(f"{objects}{restorable}.")
     if pvc := describe_volume_pvc(change_request):
         parts += [" ", *pvc]
     if lost := [loss for loss in recoverability.lost if loss not in shared_losses]:
         separator = " " if parts else ""
         parts += [separator, PERMANENTLY_LOST, f" {'; '.join(lost)}."]
-    if may_namespace_contain_only_secrets(change_request):
+    if may_lose_unseen_secrets(change_request):
         parts += [" ", Alert(describe_secrets([change_request]))]
     return tuple(parts)
 
@@ -106,6 +106,6 @@ def format_effect_for_table_cell(change_request: RequestView, now: datetime) -> 
         first = truncate(recoverability.lost[0], _MAX_LOSS_LENGTH)
         more = " and more" if recoverability.lost[1:] else ""
         parts.append(Alert(f"lost: {first}{more}"))
-    if may_namespace_contain_only_secrets(change_request):
+    if may_lose_unseen_secrets(change_request):
         parts += [", ", Alert("Secrets unknown")]
     return tuple(parts)

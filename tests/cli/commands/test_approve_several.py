@@ -89,8 +89,8 @@ def test_batch_of_22_requests_needs_one_answer_and_one_signature(signed):
     ]
     assert shown[66:70] == [
         "Reason: none given",
-        "Deletes Operators may permanently delete what custom resources stand for.",
-        "Secrets: cannot be listed.",
+        "Deletes If there are custom resources, deleting them can permanently delete data elsewhere, such as a database.",
+        "Countersign cannot list Secrets. Assume that they are lost.",
         "Requester Agent kiro, sponsored by alice",
     ]
     assert desk.shown.count("can now run the same command again, until") == 1

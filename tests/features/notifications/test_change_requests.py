@@ -68,7 +68,7 @@ def test_decided_request_also_notifies_the_sponsor(story, notifying):
     sent = notifying.run()
     assert sent.keys() == {"a://alice", "a://bob", "a://carol"}
     assert sent["a://bob"].startswith("Deleted: namespace payments on prod-eu-1\n")
-    assert "Restorable until 2026-11-29, then lost." in sent["a://bob"]
+    assert "Restorable until 2026-11-29." in sent["a://bob"]
     assert f" a partial restore.\nkubectl countersign undo {request}" in sent["a://bob"]
     assert notifying.run() == {}
 

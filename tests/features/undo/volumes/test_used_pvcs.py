@@ -367,7 +367,7 @@ def test_review_of_a_namespace_does_not_call_its_bare_pod_restorable(story, oper
     reconcile_with_retention(operator)
     assert read_review(story)[:2] == [
         "Permanently lost: Pod licenses, which has no controller.",
-        "Objects other than Pods. Restorable until 2026-11-29, then lost.",
+        "Objects other than Pods. Restorable until 2026-11-29.",
     ]
 
 
@@ -400,7 +400,7 @@ FINALIZER = "example.com/delete-instance"
 @pytest.mark.parametrize(
     ("plural", "group", "promise"),
     [
-        ("things", "example.com", " Its manifest is restorable until 2026-11-29, then lost."),
+        ("things", "example.com", " Its manifest is restorable until 2026-11-29."),
         ("volumesnapshots", "snapshot.storage.k8s.io", ""),
         ("backups", "example.com", ""),
     ],
@@ -440,7 +440,7 @@ def test_review_of_a_namespace_names_what_may_stand_for_data(story, operator, is
 def test_review_of_a_namespace_warns_of_its_custom_resources(story, operator):
     story.delete()
     reconcile_with_retention(operator)
-    assert "Operators may permanently delete what custom resources stand for." in read_review(story)
+    assert "If there are custom resources, deleting them" in " ".join(read_review(story))
 
 
 @pytest.mark.parametrize(
