@@ -4,12 +4,17 @@ import pytest
 
 from countersign.api.deployers import APPLICATIONS
 from countersign.api.retained_volumes import parse_volume
-from countersign.api.types import GroupResource, Target
+from countersign.api.retention import Retention
+from countersign.api.status import build_retention_status_fields
+from countersign.api.types import Cluster, GroupResource, Target
+from countersign.decision.snapshot import Snapshot
 from countersign.features.undo.volumes.status import (
+    describe_custom_contents,
     describe_unrestorable_objects,
     describe_unretainable_data,
 )
 from countersign.kube.api import ApiError, ListPage
+from countersign.operator.truncate import truncate_status
 from tests.support.objects import build_change_request
 
 NAMESPACE = Target("", "v1", "namespaces", "shop")
@@ -34,7 +39,8 @@ class ServedKinds:
             [group] = [each for each in groups if each["name"] == name]
             group["versions"].append({"groupVersion": version})
         listed = self.answers.setdefault(f"/apis/{version}", {"resources": []})
-        listed["resources"].append({"name": resource, "namespaced": namespaced})
+        verbs = ["list", "delete"]
+        listed["resources"].append({"name": resource, "namespaced": namespaced, "verbs": verbs})
         if namespaced:
             collection = f"/apis/{version}/namespaces/shop/{resource}"
             self.answers[collection] = {"items": [{"metadata": each} for each in items]}
@@ -47,8 +53,11 @@ class ServedKinds:
             raise answer
         return answer
 
-    async def list_pages(self, *_, **__):
-        yield ListPage([], "1")
+    async def list_pages(self, path, **_):
+        answer = self.answers.get(path, {"items": []})
+        if isinstance(answer, ApiError):
+            raise answer
+        yield ListPage(answer["items"], "1")
 
 
 async def describe_losses(api):
@@ -133,3 +142,38 @@ async def test_deleting_a_volume_loses_its_data_unless_it_is_on_retain(policy, l
     )
     target = Target("", "v1", "persistentvolumes", "disk")
     assert await describe_unretainable_data(ServedKinds(), {"disk": volume}, target) == lost
+
+
+async def store_custom_contents(kinds, names, *, is_listable=True):
+    """Returns `lost` as the operator stores it, if the namespace has these objects of each kind."""
+    api = ServedKinds()
+    rule = {"apiGroups": ["*"], "resources": ["*"], "verbs": ["list"]}
+    roles = {"kind": "List", "metadata": {"resourceVersion": "1"}, "items": [{"rules": [rule]}]}
+    api.answers["/apis/rbac.authorization.k8s.io/v1/clusterroles"] = roles
+    objects = [{"name": name, "finalizers": ["example.com/drop"]} for name in names]
+    for kind in kinds:
+        resource, _, group = kind.partition(".")
+        api.serve(f"{group}/v1", resource, objects)
+        if not is_listable:
+            api.answers[f"/apis/{group}/v1/namespaces/shop/{resource}"] = ApiError(500, "broken")
+    lost = await describe_custom_contents(api, NAMESPACE, Snapshot(Cluster("", "")))
+    status = build_retention_status_fields(Retention(lost=tuple(lost)))
+    return truncate_status("changerequests", status)["retention"]["lost"]
+
+
+LONGEST_KINDS = [f"{'k' * 61}{number:02}.{'g' * 249}.com" for number in range(20)]
+
+
+@pytest.mark.parametrize("is_listable", [True, False])
+@pytest.mark.parametrize("name", ["shop", "n" * 252])
+async def test_review_names_twenty_kinds_however_long_they_are(name, is_listable):
+    names = [f"{name}{number}" for number in range(7)]
+    lost = await store_custom_contents(LONGEST_KINDS, names, is_listable=is_listable)
+    assert [kind for kind in LONGEST_KINDS if kind not in " ".join(lost)] == []
+    assert all(entry.endswith("restorable" if is_listable else UNLISTED) for entry in lost)
+
+
+async def test_short_kinds_share_one_entry_and_those_after_the_twentieth_are_counted():
+    kinds = [f"kind{number:02}.example.com" for number in range(23)]
+    [entry] = await store_custom_contents(kinds, ["shop"])
+    assert "kind18.example.com (shop), kind19.example.com (shop) and 3 more, of which" in entry

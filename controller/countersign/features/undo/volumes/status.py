@@ -49,6 +49,9 @@ _VOLUME: Final = GroupResource("", "persistentvolumes")
 _SECRETS: Final = GroupResource("", "secrets")
 _TIMEOUT_SECONDS: Final = 10.0
 _MAX_LISTED_NAMES: Final = 5
+_MAX_LISTED_KINDS: Final = 20
+_MAX_LIST_LENGTH: Final = 900
+"""With the words around it, such a list fits into the 1,024 characters of an entry of `lost`."""
 _UNLISTED: Final = "Countersign could not list them"
 _RUN_ONCE_KINDS: Final = [
     GroupResource(group, resource)
@@ -259,18 +262,36 @@ async def describe_custom_contents(api: Api, target: Target, snapshot: Snapshot)
     await custom.search(_TIMEOUT_SECONDS)
     # By kind, and listed kinds first, so that many other objects cannot hide a database.
     found = [
-        f"{kind} ({format_truncated_list(custom.names[kind], _MAX_LISTED_NAMES)})"
+        _format_kind_with_objects(kind, custom.names[kind])
         for kind in sorted(custom.names, key=lambda kind: (kind not in listed, str(kind)))
     ]
-    lost = []
-    if objects := format_truncated_list(found, _MAX_LISTED_NAMES):
-        lost.append(
-            f"data that controllers may delete with {objects}, "
-            "of which at most the manifests are restorable"
-        )
-    if kinds := format_truncated_list(sorted(map(str, custom.unread)), _MAX_LISTED_NAMES):
-        lost.append(f"the data of any {kinds} in it ({_UNLISTED})")
-    return lost
+    lost = [
+        f"data that controllers may delete with {objects}, of which at most the manifests are restorable"
+        for objects in _split_into_lists(found)
+    ]
+    unread = _split_into_lists(sorted(map(str, custom.unread)))
+    return lost + [f"the data of any {kinds} in it ({_UNLISTED})" for kinds in unread]
+
+
+def _format_kind_with_objects(kind: GroupResource, names: Sequence[str]) -> str:
+    """Names the first few objects, or only one if they would not fit into a list."""
+    description = f"{kind} ({format_truncated_list(names, _MAX_LISTED_NAMES)})"
+    if len(description) <= _MAX_LIST_LENGTH:
+        return description
+    return f"{kind} ({format_truncated_list(names, 1)})"
+
+
+def _split_into_lists(kinds: Sequence[str]) -> list[str]:
+    """Names the first twenty kinds in as few lists as they need, and counts the others."""
+    lists: list[str] = []
+    for kind in kinds[:_MAX_LISTED_KINDS]:
+        if lists and len(f"{lists[-1]}, {kind}") <= _MAX_LIST_LENGTH:
+            lists[-1] += f", {kind}"
+        else:
+            lists.append(kind)
+    if others := kinds[_MAX_LISTED_KINDS:]:
+        lists[-1] += f" and {len(others)} more"
+    return lists
 
 
 async def _may_delete_data(api: Api, target: Target) -> bool:
