@@ -99,7 +99,7 @@ def test_first_and_last_line_of_a_denial_each_make_sense_alone():
         f"Give a reason if you can: kubectl annotate changerequests.kube-countersign.dev {name} kube-countersign.dev/reason='WHY'"
     )
     assert last == (
-        "It needs 2 approvals (0 of 2). You may be unable to create it again. It would also delete 2 PVCs. "
+        "It needs 2 approvals (0 of 2). You may lack permission to recreate the namespace. It would also delete 2 PVCs. "
         f"Try no workaround. End this task, or retry after approval: kubectl countersign wait {name} -- COMMAND"
     )
     assert len(message) <= 550

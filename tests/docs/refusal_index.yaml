@@ -39,6 +39,8 @@ The agent is not registered:
 The object is missing or has no name:
 - "NO SUCH OBJECT: … was deleted, or a new object has its name"
 - reviewers cannot approve a generated
+The object is already being deleted:
+- "ALREADY BEING DELETED: … is terminating"
 Malformed admission requests:
 - "REFUSED: Countersign has no rule for"
 - "REFUSED: The deletion names no object with a UID"

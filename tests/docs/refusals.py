@@ -156,6 +156,7 @@ ANSWERS = {
         ),
     ),
     denial.deny_missing_target: (denial.deny_missing_target(CASE),),
+    denial.deny_terminating_target: (denial.deny_terminating_target(CASE),),
     denial.deny_on_internal_error: (
         denial.deny_on_internal_error(UNKNOWN),
         denial.deny_on_internal_error(str(UnknownNamespaceError("payments"))),

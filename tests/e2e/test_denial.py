@@ -21,7 +21,7 @@ def build_expected_denial(request, thing):
     return (
         f"WAITING FOR HUMAN SIGNATURES: {name}. Give this name to the person you work for. Not deleted: {thing} on {spec['cluster']['name']}. "
         f"Give a reason if you can: kubectl annotate changerequests.{OURS} {name} {OURS}/reason='WHY'\n"
-        f"It needs 1 approval (0 of 1). You may be unable to create it again. Try no workaround. End this task, or retry after approval: kubectl countersign wait {name} -- COMMAND"
+        f"It needs 1 approval (0 of 1). You may lack permission to recreate the namespace. Try no workaround. End this task, or retry after approval: kubectl countersign wait {name} -- COMMAND"
     )
 
 

@@ -200,6 +200,49 @@ def test_deleted_or_replaced_target_opens_no_change_request(story):
     assert story.world.list_change_requests() == []
 
 
+def begin_deletion(story, plural, name, namespace=""):
+    started = {"deletionTimestamp": "2026-11-22T11:59:00Z"}
+    story.world.update(
+        plural, name, lambda old: old["metadata"].update(started), namespace=namespace
+    )
+
+
+@pytest.mark.parametrize("dry_run", [False, True])
+@pytest.mark.parametrize("was_requested", [False, True])
+def test_deletion_of_a_terminating_object_asks_for_no_approval(story, was_requested, dry_run):
+    if was_requested:
+        story.delete()
+    before = story.world.list_change_requests()
+    begin_deletion(story, "namespaces", "payments")
+    answer = story.delete(dry_run=dry_run)
+    assert (answer.allowed, answer.reason) == (False, Reason.NO_TARGET)
+    assert dict(answer.causes) == {"outcome": "NoTarget", "humanActionRequired": "false"}
+    assert answer.message.startswith('ALREADY BEING DELETED: namespace "payments"')
+    assert (answer.audit["reason"], answer.audit["environments"]) == ("NoTarget", "default")
+    assert story.world.list_change_requests() == before
+
+
+def test_deletion_of_a_terminating_object_passes_if_it_is_approved_or_needs_no_approval(story):
+    story.sign(get_change_request_name(story.delete()), "bob")
+    begin_deletion(story, "namespaces", "payments")
+    assert story.delete().reason is Reason.APPROVED
+    assert story.delete(by=build_user_info("alice")).reason is Reason.NOT_HELD
+
+
+def test_terminating_environment_opens_no_change_request_and_its_dry_run_still_passes(story):
+    story.add_environment(
+        "prod", protectFrom="People", namespaces={"selector": {"matchLabels": PROD}}
+    )
+    begin_deletion(story, "protectedenvironments", "prod")
+    alice = build_user_info("alice")
+    for dry_run, reason in ((True, Reason.DRY_RUN), (False, Reason.NO_TARGET)):
+        request = story.world.build_deletion_request(
+            alice, "protectedenvironments", "prod", dry_run=dry_run
+        )
+        assert story.main.ask(request).reason is reason
+    assert story.world.list_change_requests() == []
+
+
 def test_relabelling_a_namespace_out_of_an_environment_requires_approval(story):
     story.add_environment("prod", namespaces={"selector": {"matchLabels": PROD}})
     story.add_namespace("shop", labels=PROD)

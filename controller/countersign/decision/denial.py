@@ -216,7 +216,7 @@ class _PendingDenial:
         # An agent's RoleBindings go with the namespace, and most agents may not create one.
         deletes_namespace = request.target.kind == NAMESPACES and request.operation == "DELETE"
         if deletes_namespace and isinstance(self.context.who, Agent):
-            needs += " You may be unable to create it again."
+            needs += " You may lack permission to recreate the namespace."
         # Mention the PVCs, because they can be why an agent may not delete even its own namespace.
         if request.target.resource == "namespaces" and (pvcs := request.losses.volumes):
             needs += f" It would also delete {pvcs} {'PVC' if pvcs == 1 else 'PVCs'}."
@@ -479,6 +479,14 @@ def deny_missing_target(context: DenialContext) -> AdmissionAnswer:
         Reason.NO_TARGET,
         _build_causes("NoTarget", "", needs_human=False),
         f"NO SUCH OBJECT: {context.target_description} was deleted, or a new object has its name. Read the object again before you retry.",
+    )
+
+
+def deny_terminating_target(context: DenialContext) -> AdmissionAnswer:
+    return _build_denial(
+        Reason.NO_TARGET,
+        _build_causes("NoTarget", "", needs_human=False),
+        f"ALREADY BEING DELETED: {context.target_description} is terminating, so no approval is needed or possible. This request changed nothing. Wait until the object is gone.",
     )
 
 

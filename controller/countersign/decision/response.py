@@ -46,7 +46,7 @@ class Reason(StrEnum):
     # Denied: one of our custom resources is invalid, such as an Approval that would not count, or
     # the change request that this change would need
     INVALID = "Invalid"
-    NO_TARGET = "NoTarget"  # Denied: the target does not exist, so nobody can approve it
+    NO_TARGET = "NoTarget"  # Denied: nobody can approve it, as the target is gone or terminating
     UNKNOWN = "UnknownRequest"  # Denied: Countersign cannot interpret the request
     UNABLE = "Unable"  # Denied: Countersign could not decide
 

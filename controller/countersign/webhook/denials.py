@@ -29,7 +29,7 @@ from countersign.decision.verdict import (
     Rejected,
     Unapproved,
 )
-from countersign.kube.document import get_uid
+from countersign.kube.document import get_string, get_uid
 from countersign.kube.errors import CannotDecideError, ForbiddenKindError
 from countersign.webhook.admission import API_CALL_TIMEOUT, Admission
 from countersign.webhook.annotations import annotate_answer, build_allow
@@ -72,6 +72,8 @@ async def answer_denial(
 async def _ask_for_approval(
     admission: Admission, opener: ChangeRequestOpener, facts: DecisionFacts, verdict: Unapproved
 ) -> AdmissionAnswer | ChangeRequest:
+    if answer := _deny_if_deletion_is_under_way(admission.request, facts, verdict):
+        return answer
     if answer := await deny_if_scale_to_zero_deletes_pvcs(admission, facts):
         return answer
     if admission.request.dry_run:
@@ -79,6 +81,24 @@ async def _ask_for_approval(
     if isinstance(verdict, AwaitingApproval):
         return _deny_as_awaiting_approval(admission.request, facts, verdict)
     return await _open_change_request(admission, opener, facts, verdict)
+
+
+def _deny_if_deletion_is_under_way(
+    request: Request, facts: DecisionFacts, verdict: Unapproved
+) -> AdmissionAnswer | None:
+    """Deny the deletion of a terminating object, since the operator would end its request at once.
+
+    It is not allowed either: a second DELETE can change the grace period, or what goes with the
+    object.
+    """
+    is_terminating = bool(get_string(request.old_object, "metadata", "deletionTimestamp"))
+    if not is_terminating or get_change_operation(facts.change) is not Operation.DELETE:
+        return None
+    if request.dry_run and is_dry_run_allowed(facts):
+        return None
+    answer = denial.deny_terminating_target(build_denial_context(request, facts))
+    logged = DenyVerdict(answer.reason, verdict.environments)
+    return annotate_answer(request, facts.snapshot, logged, answer)
 
 
 def _answer_dry_run(request: Request, facts: DecisionFacts, verdict: Unapproved) -> AdmissionAnswer:
