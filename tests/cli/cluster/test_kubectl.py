@@ -1,5 +1,7 @@
 """The messages that users see when kubectl fails. The sample outputs come from kubectl 1.36."""
 
+import tempfile
+
 import pytest
 
 from countersign.cli.cluster.kubectl import Kubectl, KubectlError
@@ -38,6 +40,61 @@ def test_kubectl_warnings_of_a_write_are_shown_with_control_characters_replaced(
     kubectl_says("Warning: The name 'b\x1bb' is odd.", status=0)
     assert Kubectl().send_manifest("create", {}) == {}
     assert capsys.readouterr().err == "Warning: The name 'b\N{REPLACEMENT CHARACTER}b' is odd."
+
+
+@pytest.mark.parametrize(("policy", "is_ours"), [("countersign-leaving", True), ("labels", False)])
+def test_warning_of_our_own_policy_is_shown_without_saying_that_something_failed(
+    kubectl_says, capsys, policy, is_ours
+):
+    prefix = f"Validation failed for ValidatingAdmissionPolicy '{policy}' with binding '{policy}': "
+    kubectl_says(f"Warning: {prefix}without bob, too few are left.", status=0)
+    Kubectl().run_streaming("delete", "reviewer", "bob")
+    shown = "" if is_ours else prefix
+    assert capsys.readouterr().err == f"Warning: {shown}without bob, too few are left."
+
+
+@pytest.fixture
+def kubectl_needs_terminal(tmp_path, monkeypatch):
+    """Installs a kubectl that fails if it must read a manifest from stdin, and else prints it.
+
+    Returns a function that lists its calls, and the temporary files that had a name meanwhile.
+    """
+    (tmp_path / "temporary").mkdir()
+    monkeypatch.setattr(tempfile, "tempdir", str(tmp_path / "temporary"))
+    script = f"""
+        echo called >> {tmp_path}/calls; ls {tmp_path}/temporary >> {tmp_path}/calls
+        while [ "$1" != -f ]; do shift; done
+        [ "$2" = - ] || exec cat "$2"
+        echo "error: exec plugin cannot support interactive mode: standard input is not a terminal" >&2
+        exit 1"""
+    install_kubectl_script(tmp_path, monkeypatch, script)
+    return lambda: (tmp_path / "calls").read_text().split()
+
+
+def test_manifest_goes_into_a_file_without_a_name_if_the_login_needs_the_terminal(
+    kubectl_needs_terminal, monkeypatch
+):
+    monkeypatch.setattr(Kubectl, "_raw_api_path_prefix", "")
+    secret = {"kind": "Secret", "stringData": {"password": "gehéim"}}
+    assert Kubectl().send_manifest("create", secret) == secret
+    assert Kubectl().send_raw_request("replace", "/api/v1/namespaces/a/secrets/b", secret) == secret
+    Kubectl().try_creation(secret)
+    assert kubectl_needs_terminal() == ["called"] * 6
+
+
+def test_call_is_not_repeated_with_a_file_if_the_terminal_belongs_to_another_program(
+    kubectl_needs_terminal,
+):
+    with pytest.raises(KubectlError, match="cannot support interactive mode"):
+        Kubectl().without_stdin().send_manifest("create", {"kind": "Secret"})
+    assert kubectl_needs_terminal() == ["called"]
+
+
+def test_write_that_failed_for_another_reason_is_not_repeated(tmp_path, monkeypatch):
+    install_kubectl_script(tmp_path, monkeypatch, f"echo called >> {tmp_path}/calls; exit 1")
+    with pytest.raises(KubectlError):
+        Kubectl().send_manifest("create", {"kind": "Secret"})
+    assert (tmp_path / "calls").read_text() == "called\n"
 
 
 @pytest.mark.parametrize("seconds", [0, 1.2])

@@ -51,6 +51,10 @@ _OBJECT_PATH: Final = re.compile(
     r"/(?:api|apis/(?P<group>[^/]+))/(?P<version>[^/]+)(?:/namespaces/(?P<namespace>[^/]+))?"
     r"/(?P<resource>[^/]+)/(?P<name>[^/]+)"
 )
+_POLICY_WARNING: Final = re.compile(
+    r"^Warning: Validation failed for ValidatingAdmissionPolicy 'countersign-\S+' with binding '\S+': "
+)
+"""What Kubernetes writes before a warning of our admission policies, although nothing has failed."""
 _SECONDS: Final = {"h": 3600, "m": 60, "s": 1, "": 1, "ms": 1e-3, "us": 1e-6, "ns": 1e-9}
 _T = TypeVar("_T")
 
@@ -485,13 +489,9 @@ def _escape_for_locale(argument: str) -> str:
 
 
 def _show_warnings(stderr: str) -> None:
-    sys.stderr.write(
-        sanitize_for_display(
-            "".join(
-                line for line in stderr.splitlines(keepends=True) if line.startswith("Warning: ")
-            )
-        )
-    )
+    for line in stderr.splitlines(keepends=True):
+        if line.startswith("Warning: "):
+            sys.stderr.write(sanitize_for_display(_POLICY_WARNING.sub("Warning: ", line)))
 
 
 def disable_kuberc(environment: Mapping[str, str]) -> Mapping[str, str]:

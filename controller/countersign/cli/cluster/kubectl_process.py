@@ -6,6 +6,7 @@ import subprocess
 import sys
 from collections.abc import Mapping, Sequence
 from contextlib import suppress
+from functools import partial
 from threading import Thread
 from typing import IO, TYPE_CHECKING, Final, NamedTuple, cast
 
@@ -18,6 +19,7 @@ if TYPE_CHECKING:
 
 _PROMPT_DELAY: Final = 0.5  # in seconds
 _ENDED_BY_CTRL_C: Final = (-signal.SIGINT, 0xC000013A)  # The second is Windows' exit status.
+_LOGIN_NEEDS_TERMINAL: Final = "cannot support interactive mode"
 
 
 class EndedProcess(NamedTuple):
@@ -40,14 +42,42 @@ def run_process(
 
     kubectl reads `document` from its stdin. If that is empty and `keyboard` is true, it gets our
     own stdin, so that the user can answer a login prompt.
+
+    With `interactiveMode: Always`, kubectl logs in only if its stdin is a terminal. It then fails
+    before it sends anything, and runs once more with the document in a file.
     """
+    run = partial(_run_once, environment=environment, keyboard=keyboard, stream=stream_output)
+    ended = run(command, document=document)
+    can_use_file = bool(document) and keyboard and sys.platform != "win32"
+    if not (can_use_file and ended.failure and _LOGIN_NEEDS_TERMINAL in ended.stderr):
+        return ended
+    from tempfile import TemporaryFile  # noqa: PLC0415  # Imported lazily for a fast start
+
+    # The document may be a Secret. This file has no name, so it is gone however the process ends.
+    with TemporaryFile() as file:
+        file.write(document.encode())
+        file.seek(0)
+        with_file = [f"/dev/fd/{file.fileno()}" if word == "-" else word for word in command]
+        return run(with_file, descriptors=[file.fileno()])
+
+
+def _run_once(
+    command: Sequence[str],
+    environment: Mapping[str, str],
+    *,
+    keyboard: bool,
+    stream: bool,
+    document: str = "",
+    descriptors: Sequence[int] = (),
+) -> EndedProcess:
     stdin = None if keyboard else subprocess.DEVNULL
     with subprocess.Popen(  # noqa: S603  # safe: runs kubectl by its full path, without a shell
         command,
         stdin=subprocess.PIPE if document else stdin,
-        stdout=None if stream_output else subprocess.PIPE,
+        stdout=None if stream else subprocess.PIPE,
         stderr=subprocess.PIPE,
         env=environment,
+        pass_fds=descriptors,
     ) as kubectl:
         try:
             stdout_reader = _PipeReader(kubectl.stdout or io.BytesIO())
