@@ -1,18 +1,39 @@
 import pytest
 
-from countersign.api.views import read_agent
 from countersign.cli.cluster.access import fetch_rbac
 from countersign.cli.commands.doctor.namespaces import (
     check_agents_watch_their_namespaces,
     check_pod_security,
 )
 from countersign.cli.commands.doctor.setup import ClusterObjects, FindingState
-from countersign.cli.registering.agent_setup import build_agent_manifests
+from countersign.cli.registering.agent_setup import (
+    build_agent_manifests,
+    build_existing_account_manifests,
+)
 from tests.cli.commands._team import build_role
 from tests.support.fake_kubectl import FakeKubectl
 from tests.support.objects import NOW
 
 ADD = "kubectl countersign add agent kiro"
+
+
+def list_missing_watches(*objects):
+    cluster = FakeKubectl(*objects, build_role("countersign-agent", "delete", "namespaces"))
+    identities = [each for each in objects if each["kind"] == "AgentIdentity"]
+    namespaces = [{"metadata": {"name": name}} for name in ("shop", "web", "other")]
+    read = ClusterObjects("countersign", [], identities, namespaces, [], cluster, NOW)
+    findings = list(check_agents_watch_their_namespaces(read, fetch_rbac(cluster)))
+    assert all(each.state is FindingState.CHECK and not each.bypass for each in findings)
+    return [line for each in findings for line in each.details]
+
+
+def bind_tools(role, namespace=""):
+    return {
+        "kind": "RoleBinding" if namespace else "ClusterRoleBinding",
+        "metadata": {"name": role} | ({"namespace": namespace} if namespace else {}),
+        "roleRef": {"kind": "ClusterRole", "name": role},
+        "subjects": [{"kind": "ServiceAccount", "namespace": "kagent", "name": "tools"}],
+    }
 
 
 @pytest.mark.parametrize(
@@ -29,11 +50,25 @@ def test_doctor_names_the_command_for_namespaces_that_an_agent_may_not_watch(wat
     [role] = [each for each in objects if each["kind"] == "ClusterRole"]
     role["rules"] = [role["rules"][0] | {"resourceNames": watched}]
 
-    findings = check_agents_watch_their_namespaces(
-        [read_agent(objects[1])], fetch_rbac(FakeKubectl(*objects))
-    )
+    assert list_missing_watches(*objects) == commands
 
-    assert [line for each in findings for line in each.details] == commands
+
+@pytest.mark.parametrize(
+    ("bindings", "named"),
+    [
+        ([("countersign-agent", "shop")], ["agent kagent in shop"]),
+        ([("countersign-agent", "")], ["agent kagent in other, shop, web"]),
+        ([("countersign-agent", "shop"), ("watcher", "shop")], ["agent kagent in shop"]),
+        ([("countersign-agent", "shop"), ("watcher", "")], []),
+        ([("watcher", "shop")], []),
+    ],
+    ids=["one namespace", "all", "watch by a RoleBinding", "may watch", "may not delete"],
+)
+def test_doctor_names_any_agent_that_may_delete_a_namespace_but_not_watch_it(bindings, named):
+    agent = build_existing_account_manifests("kagent", ["alice"], "kagent/tools")
+    watcher = build_role("watcher", "watch", "namespaces")
+    bound = [bind_tools(*binding) for binding in bindings]
+    assert list_missing_watches(*agent, watcher, *bound) == named
 
 
 POD_SECURITY = {

@@ -270,7 +270,7 @@ def collect_findings(
         *_check_status_conditions(agents, "agent"),
         *check_people(cluster, objects, rbac, now),
         *check_suspensions(identities),
-        *check_agents_watch_their_namespaces(agents, rbac),
+        *check_agents_watch_their_namespaces(objects, rbac),
         *_warn_of_direct_bypasses(agents),
         *_report_absence_of_direct_bypasses(agents),
         *check_agents_access_to_gitops_secrets(agents, objects.service_accounts),

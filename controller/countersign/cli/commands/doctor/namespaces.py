@@ -1,11 +1,12 @@
 """Checks for `doctor` the namespaces in which agents work."""
 
 import shlex
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence
 from typing import Final
 
+from countersign.api.names import MANUAL
 from countersign.api.v1alpha1 import parse_agent_identity
-from countersign.api.views import AgentView
+from countersign.api.views import AgentView, read_agent
 from countersign.cli.cluster.access import RbacObjects, list_agent_grants
 from countersign.cli.commands.doctor.setup import (
     MAX_NAMES_LISTED,
@@ -14,10 +15,9 @@ from countersign.cli.commands.doctor.setup import (
     FindingState,
 )
 from countersign.cli.registering.agent_setup import AGENTS_NAMESPACE
-from countersign.kube.document import get_name, get_namespace, get_string
+from countersign.kube.document import get_name, get_string
 from countersign.kube.words import format_truncated_list
-from countersign.rbac.assess import build_service_account_user
-from countersign.rbac.evaluate import Rbac, find_permission_scopes
+from countersign.rbac.evaluate import Grant, find_permission_scopes
 
 _LEVEL_LABEL: Final = "pod-security.kubernetes.io/enforce"
 
@@ -52,43 +52,52 @@ def check_pod_security(objects: ClusterObjects, rbac: RbacObjects | None) -> Ite
 
 
 def check_agents_watch_their_namespaces(
-    agents: Sequence[AgentView], objects: RbacObjects | None
+    objects: ClusterObjects, rbac: RbacObjects | None
 ) -> Iterator[Finding]:
-    """Warns of agents that may not watch a namespace in which `add agent -n` has bound them.
-
-    Such an agent has its RoleBinding `agent-NAME`, but no ClusterRole to watch that namespace. It
-    was registered with an earlier release, whose `add agent` did not create that ClusterRole.
-    """
-    if objects is None:
+    """Warns of agents that may delete a namespace, but not watch it."""
+    if rbac is None:
         return
-    cluster_bindings = [each for each in objects.bindings if not get_namespace(each)]
-    rbac = RbacObjects(objects.roles, cluster_bindings).parse()
-    namespaces_by_binding: dict[str, list[str]] = {}
-    for binding in filter(get_namespace, objects.bindings):
-        namespaces_by_binding.setdefault(get_name(binding), []).append(get_namespace(binding))
-    commands = []
-    for agent in filter(_has_generated_account, agents):
-        namespaces = namespaces_by_binding.get(f"agent-{agent.name}", [])
-        if flags := [f"-n {each}" for each in namespaces if not _may_watch(rbac, agent, each)]:
-            # Without --sponsor, whoever runs the command would become a sponsor.
-            flags += [f"--sponsor {shlex.quote(each)}" for each in agent.sponsors[:1]]
-            commands.append(f"kubectl countersign add agent {agent.name} {' '.join(flags)}")
-    if commands:
+    parsed = rbac.parse()
+    existing = set(map(get_name, objects.namespaces))
+    lines = []
+    for document in objects.identities:
+        grants = list_agent_grants(parse_agent_identity(document), parsed)
+        # A RoleBinding cannot allow the watch, which is a cluster-wide request.
+        cluster_wide = [grant for grant in grants if not grant.namespace]
+        unwatched = _find_namespaces(grants, "delete", existing)
+        unwatched -= _find_namespaces(cluster_wide, "watch", existing)
+        if unwatched:
+            lines.append(_describe_missing_watch(read_agent(document), grants, sorted(unwatched)))
+    if lines:
         yield Finding(
             FindingState.CHECK,
-            "Some agents may not watch their own namespace, so their approved `kubectl delete namespace` never returns. These commands add the permission:",
-            "run the commands above",
-            tuple(commands),
+            "Some agents may delete a namespace but not watch it, so their approved `kubectl delete namespace` never returns:",
+            f"run the commands above, if any. Give each other agent a ClusterRole to watch its namespaces: {MANUAL}agents/shared-agents.md#kubernetes-mcp-server",
+            tuple(lines),
         )
 
 
-def _has_generated_account(agent: AgentView) -> bool:
-    accounts = {(each.namespace, each.name) for each in agent.service_accounts}
-    return (AGENTS_NAMESPACE, agent.name) in accounts
+def _find_namespaces(grants: Iterable[Grant], verb: str, existing: set[str]) -> set[str]:
+    """Those of the `existing` Namespace objects for which the grants allow the verb."""
+    found: set[str] = set()
+    for scope in find_permission_scopes(grants, verb, "", "namespaces"):
+        reached = existing & {scope.namespace} if scope.namespace else existing
+        found |= reached & scope.names if scope.names else reached
+    return found
 
 
-def _may_watch(rbac: Rbac, agent: AgentView, namespace: str) -> bool:
-    user = build_service_account_user(AGENTS_NAMESPACE, agent.name)
-    grants = rbac.list_grants([user.username], user.groups)
-    scopes = find_permission_scopes(grants, "watch", "", "namespaces")
-    return any(not scope.names or namespace in scope.names for scope in scopes)
+def _describe_missing_watch(
+    agent: AgentView, grants: Iterable[Grant], namespaces: Sequence[str]
+) -> str:
+    """Returns the command that adds the permission, or else names the agent and the namespaces.
+
+    `add agent -n` also binds the agent's role, so it is the remedy only where it has done that.
+    """
+    accounts = {(account.namespace, account.name) for account in agent.service_accounts}
+    added = {grant.namespace for grant in grants if grant.binding.name == f"agent-{agent.name}"}
+    if (AGENTS_NAMESPACE, agent.name) not in accounts or not added.issuperset(namespaces):
+        return f"agent {agent.name} in {format_truncated_list(namespaces, MAX_NAMES_LISTED)}"
+    flags = [f"-n {namespace}" for namespace in namespaces]
+    # Without --sponsor, whoever runs the command would become a sponsor.
+    flags += [f"--sponsor {shlex.quote(sponsor)}" for sponsor in agent.sponsors[:1]]
+    return f"kubectl countersign add agent {agent.name} {' '.join(flags)}"
