@@ -8,13 +8,17 @@ import pytest
 import requests
 
 from countersign.features.notifications.apprise import AppriseSender
-from countersign.features.notifications.messages import build_accidents_notification
+from countersign.features.notifications.messages import (
+    build_accidents_notification,
+    build_request_notification,
+    combine_notifications,
+)
 from countersign.features.notifications.recipients import parse_recipients
 from countersign.operator.accidents import Accident
 from countersign.operator.reports import Notification
 from countersign.presentation.markup import escape_markup
 from tests.support.notifications import run_http_server, run_mail_server
-from tests.support.objects import NOW
+from tests.support.objects import NOW, build_change_request
 
 # apprise imports imghdr on Python versions that still have it.
 pytestmark = pytest.mark.filterwarnings("ignore:'imghdr' is deprecated:DeprecationWarning")
@@ -67,8 +71,7 @@ def deliver(monkeypatch):
             if service == "mail":
                 [message] = mails
                 return f"{message['Subject']}\n{message.get_body().get_content()}"
-            [(_, payload)] = posts
-            return json.dumps(payload, ensure_ascii=False)
+            return "\n".join(json.dumps(payload, ensure_ascii=False) for _, payload in posts)
 
         monkeypatch.setattr(requests.Session, "send", send_to_loopback)
         yield deliver_text
@@ -96,6 +99,25 @@ def test_message_about_many_accidents_arrives_whole(deliver, service, name):
     notification = build_accidents_notification([accident] * 20, "prod-eu-1")
     received = deliver(service, notification=notification)
     assert re.search("3f9a1c2e.*To list deletions:.*kubectl countersign undo", received)
+
+
+@pytest.mark.parametrize("count", [1, 2, 10])
+def test_teams_gets_every_request_whole_with_a_link_and_without_backslashes(deliver, count):
+    request = build_change_request()
+    reason = f"https://evil.example/{'*' * 400}END"
+    one = build_request_notification(request, {"outcome": "Pending"}, reason, NOW, "ui.example.com")
+
+    received = deliver("Teams", notification=combine_notifications([one] * count))
+
+    cards = [json.loads(line) for line in received.splitlines()]
+    assert all(len(json.dumps(card)) < 28_000 for card in cards)
+    texts = [card["attachments"][0]["content"]["body"][-1]["text"] for card in cards]
+    lines = "\n\n".join(texts).split("\n\n")
+    address = f"https://ui.example.com/requests/{request.meta.name}"
+    assert [line for line in lines if "](" in line] == [f"[{address}]({address})"] * count
+    assert lines.count(f"kubectl countersign approve {request.meta.name}") == count
+    assert sum(line.endswith('END"') for line in lines) == count
+    assert [line for line in lines if "\\" in line or "\n" in line] == []
 
 
 @pytest.mark.parametrize("separator", [",", ", ", ";", " "])

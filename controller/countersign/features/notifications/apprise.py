@@ -28,6 +28,10 @@ _UNESCAPED_CREDENTIALS: Final = re.compile(r"[^/?#@:]*:[^/?#@]*[/?#][^=]*[^/=]@(
 # Matches a valid mail URL that only looks like one with an unescaped password:
 # HOST:PORT/SOMEBODY@ELSEWHERE.
 _MAIL_URL_WITH_PORT: Final = re.compile(r"mailtos?://[^/?#@:]*:(25|465|587|2525)/", re.IGNORECASE)
+# Teams takes 28 kB, and JSON needs six bytes for a character that `escape_markup` has replaced.
+_MAX_TEAMS_CARD_LENGTH: Final = 4000
+# Only our own addresses look like this, because `escape_markup` replaces the colon in others' text.
+_LINK_LINE: Final = re.compile(r"https://\S+")
 
 
 class AppriseSender:
@@ -54,11 +58,13 @@ class AppriseSender:
         sender = Apprise(asset=service.asset)
         sender.add(service)
         kind = NotifyType.WARNING if notification.is_warning else NotifyType(notification.tone)
+        body = notification.text
+        body_format = NotifyFormat.TEXT
+        if _is_teams(service) and service.notify_format is NotifyFormat.MARKDOWN:
+            body = _format_for_teams(body)
+            body_format = NotifyFormat.MARKDOWN
         result = sender.notify(
-            title=notification.title,
-            body=notification.text,
-            notify_type=kind,
-            body_format=NotifyFormat.TEXT,
+            title=notification.title, body=body, notify_type=kind, body_format=body_format
         )
         return (
             ""
@@ -81,7 +87,28 @@ class AppriseSender:
         if service is not None and service.overflow_mode is OverflowMode.UPSTREAM:
             # Some services reject messages that are too long
             service.overflow_mode = OverflowMode.TRUNCATE
+            if _is_teams(service):
+                service.overflow_mode = OverflowMode.SPLIT
+                service.body_maxlen = _MAX_TEAMS_CARD_LENGTH
         return service
+
+
+def _is_teams(service: "NotifyBase") -> bool:
+    from apprise.plugins.workflows import NotifyWorkflows  # noqa: PLC0415  # Imported lazily: needed only if an address is configured
+
+    return isinstance(service, NotifyWorkflows)
+
+
+def _format_for_teams(text: str) -> str:
+    """Writes the text as Markdown for a card, which needs `[text](address)` and empty lines.
+
+    apprise would escape the text with backslashes, which Teams shows on phones. It needs none,
+    because `escape_markup` has made others' text inert.
+    """
+    lines = filter(None, text.splitlines())
+    return "\n\n".join(
+        f"[{line}]({line})" if _LINK_LINE.fullmatch(line) else line for line in lines
+    )
 
 
 def _has_unescaped_credentials(url: str, host: str | None) -> bool:

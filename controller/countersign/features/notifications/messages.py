@@ -38,7 +38,7 @@ from countersign.presentation.warnings import list_warnings
 _MAX_BATCH_SHOWN: Final = 10
 _MAX_CHANGES_LISTED: Final = 5  # The maximum number of changes listed for one request
 # This includes the title. With its last lines and apprise's escaping, a message about accidents
-# then fits the 1,000 characters of Teams and Rocket.Chat, and the 1,024 of PagerDuty.
+# then fits the 1,000 characters of Rocket.Chat, and the 1,024 of PagerDuty.
 _MAX_ACCIDENTS_LENGTH: Final = 850
 _MAX_OBJECTS_NAMED: Final = 3
 _MAX_NAME_LENGTH: Final = 150
