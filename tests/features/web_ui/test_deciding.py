@@ -264,7 +264,7 @@ def test_batch_shows_shared_losses_before_its_requests_and_caveats_after_them(si
     names = [site.add_deletion_request(f"preview-{number}", status=status) for number in range(2)]
     page.goto(f"{URL}/together/{names[0]}")
     text = page.locator("main").inner_text()
-    order = ["a bucket", "preview-1", "Operators may", "Secrets: cannot"]
+    order = ["a bucket", "preview-1", "are custom resources", "cannot list Secrets"]
     assert sorted(order, key=text.index) == order
 
 
@@ -296,7 +296,7 @@ def test_approving_deletion_of_a_namespace_that_may_hold_secrets_requires_typing
 ):
     name = site.add_deletion_request("pki-old", status={"impact": {}}, losses=Losses(0, 0))
     page.goto(f"{URL}/requests/{name}")
-    assert is_visible_without_scrolling(page, "Secrets: cannot be listed")
+    assert is_visible_without_scrolling(page, "cannot list Secrets")
     find_button(page, "Approve").click()
     wait_for_status_text(page, "type the name")
 
@@ -383,6 +383,18 @@ def test_raw_api_errors_are_replaced_by_readable_messages(site, page):
         page.evaluate(f"() => {{ {fault} }}")
         find_button(page, "Reject").click()
         wait_for_status_text(page, words)
+
+
+def test_browser_that_escapes_the_origin_is_told_to_use_another_at_sign_in(site, person):
+    """Google's Play services do that for Firefox on Android 13, and OpenSSH does not accept it."""
+    page = person(PHONE).page
+    page.goto(URL)
+    page.evaluate(
+        "text => { navigator.credentials.get = async () => ({ response: { clientDataJSON: new TextEncoder().encode(text), authenticatorData: new Uint8Array(37).fill(5), signature: [] } }) }",
+        f'{{"type":"webauthn.get","challenge":"abc","origin":"{URL}"}}'.replace("/", "\\/"),
+    )
+    find_button(page, "Sign in with your passkey").click()
+    wait_for_status_text(page, "Use another browser")
 
 
 def test_passkey_can_be_registered_when_the_browser_lacks_get_public_key(site, person):

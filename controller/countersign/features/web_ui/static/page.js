@@ -17,9 +17,9 @@ function passkeys() {
 
 async function touch(challenge) {
   const { response } = await passkeys().get({ publicKey: { challenge, rpId: location.hostname, userVerification: "required" } });
-  const fits = /^\{"type":"webauthn.get","challenge":"[\w-]+","origin":/.test(atob(encode(response.clientDataJSON))); // OpenSSH requires these fields first, in this order.
+  const fits = /^\{"type":"webauthn.get","challenge":"[\w-]+","origin":"https?:\/\//.test(atob(encode(response.clientDataJSON))); // OpenSSH requires these fields first, in this order, and without escapes.
   const verified = new Uint8Array(response.authenticatorData)[32] & 4;
-  if (!fits || !verified) throw new Told("Countersign cannot verify this password manager's passkeys. Update it, or create a passkey on your phone.");
+  if (!fits || !verified) throw new Told("Countersign cannot verify passkeys from this browser or password manager. Use another browser, update the password manager, or create a passkey on your phone.");
   return {
     client_data: encode(response.clientDataJSON),
     authenticator_data: encode(response.authenticatorData),
