@@ -1,8 +1,8 @@
 """The operator's kopf handlers. cache/kopf_events.py runs kopf with them.
 
 They only pass events to the cache, which wakes the reconcile loops (operator/manager.py). They use
-`on.event` alone: kopf's other handlers write annotations and finalizers on the objects, and a
-finalizer would block uninstalling.
+`on.event` alone: kopf's handlers for changes write annotations on the objects, and its deletion
+handlers, daemons and timers add finalizers, which would block uninstalling.
 
 kopf keeps complete objects in memory. So ChangeRequests and Approvals, which can be very many, are
 watched by our own informer.
