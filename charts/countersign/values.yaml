@@ -46,7 +46,7 @@ history:
   failurePolicy: Ignore
   # The history's size limit in etcd, in MiB. Records of exec can add a twentieth to it, and recordDeletions: Always a quarter.
   sizeMiB: 128
-  # The history's limit in entries, to which the same additions apply. The maximum fits the operator's default memory limit (docs/reference/performance.md).
+  # The history's limit in entries, to which the same additions apply. With the maximum, raise the operator's memory limit too (docs/reference/performance.md).
   maxEntries: 20000
   # Whether to copy deleted and changed Secrets into the history namespace. If false, agents need approval to delete or empty Secrets that they did
   # not create.
