@@ -170,10 +170,10 @@ async def test_review_names_twenty_kinds_however_long_they_are(name, is_listable
     names = [f"{name}{number}" for number in range(7)]
     lost = await store_custom_contents(LONGEST_KINDS, names, is_listable=is_listable)
     assert [kind for kind in LONGEST_KINDS if kind not in " ".join(lost)] == []
-    assert all(entry.endswith("restorable" if is_listable else UNLISTED) for entry in lost)
+    assert all(entry.endswith("delete that" if is_listable else UNLISTED) for entry in lost)
 
 
 async def test_short_kinds_share_one_entry_and_those_after_the_twentieth_are_counted():
     kinds = [f"kind{number:02}.example.com" for number in range(23)]
     [entry] = await store_custom_contents(kinds, ["shop"])
-    assert "kind18.example.com (shop), kind19.example.com (shop) and 3 more, of which" in entry
+    assert "kind18.example.com (shop), kind19.example.com (shop) and 3 more, if their" in entry

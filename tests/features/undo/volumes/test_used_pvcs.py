@@ -412,7 +412,9 @@ def test_review_names_the_finalizer_and_promises_only_a_manifest_that_returns(
     create(story.world, plural, "db", finalizers=["orphan", FINALIZER])
     approve(story, operator, "db", plural)
     lost, count = read_review(story)
-    assert lost.startswith("Permanently lost: data elsewhere that its controller may delete")
+    assert lost.startswith(
+        "Permanently lost: the data behind this object, such as a cloud database"
+    )
     assert f"(finalizer {FINALIZER})" in lost
     assert count == f"1 object.{promise}"
 
@@ -430,7 +432,7 @@ def test_review_of_a_namespace_names_what_may_stand_for_data(story, operator, is
     story.delete()
     reconcile_with_retention(operator)
     assert (
-        f"things.example.com ({names}), of which at most the manifests are restorable; "
+        f"things.example.com ({names}), if their controllers delete that; "
         "the data of any rollouts.argoproj.io in it (Countersign could not list them)"
     ) in " ".join(read_review(story))
     [stored] = story.world.list_change_requests()

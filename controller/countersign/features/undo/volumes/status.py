@@ -247,8 +247,8 @@ async def describe_data_left_to_finalizers(
         return []
     return [
         (
-            "data elsewhere that its controller may delete, "
-            f"such as a cloud database or a snapshot ({describe_finalizers(finalizers)})"
+            "the data behind this object, such as a cloud database or a snapshot, "
+            f"if its controller deletes that ({describe_finalizers(finalizers)})"
         )
     ]
 
@@ -266,7 +266,7 @@ async def describe_custom_contents(api: Api, target: Target, snapshot: Snapshot)
         for kind in sorted(custom.names, key=lambda kind: (kind not in listed, str(kind)))
     ]
     lost = [
-        f"data that controllers may delete with {objects}, of which at most the manifests are restorable"
+        f"the data behind the custom resources {objects}, if their controllers delete that"
         for objects in _split_into_lists(found)
     ]
     unread = _split_into_lists(sorted(map(str, custom.unread)))
