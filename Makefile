@@ -101,7 +101,7 @@ types: venv ## Checks the source's types with mypy
 imports: venv ## Checks that each package imports only those below it
 	$(ISOLATE) $(VENV)/bin/lint-imports
 
-generate: venv ## Writes the generated files: CRDs, the values' schema, reference pages and deploy/manifests
+generate: venv ## Writes the generated files: CRDs, the values' schema, reference pages, the admission objects and deploy/manifests
 	$(RUN) tests.chart.reference
 	$(RUN) tests.chart.manifests
 	$(RUN) tests.compatibility.offered

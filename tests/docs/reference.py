@@ -19,7 +19,7 @@ from countersign.api.protected_kinds import DELETIONS, RUNNING_KINDS, SHARED_INF
 from countersign.api.types import GroupResource
 from countersign.rbac.bypasses import BYPASSES, BlockedBy, Bypass
 from tests.controlplane.paths import ROOT
-from tests.docs import metrics
+from tests.docs import enforced, metrics
 from tests.docs.admission_objects import render_security_page
 from tests.docs.commands import render_command_page
 from tests.docs.denials import extract_opening, find_headings, render_denials_page
@@ -223,6 +223,7 @@ def generate_pages() -> dict[str, str]:
         "docs/reference/denials-explained.md": render_denials_page(),
         "docs/security/permissions.md": render_security_page(),
         "docs/security/threat-model.md": _render_threat_model(),
+        enforced.FILE: enforced.render_admission_objects(),
     }
 
 
