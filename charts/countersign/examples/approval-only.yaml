@@ -1,0 +1,23 @@
+# For teams that want approvals without undo. Nothing is own work, no object is copied, and no volume is changed.
+# Install with `--values charts/countersign/examples/approval-only.yaml` instead of the two `Always` values.
+#
+# What you give up:
+# - Agents still delete ConfigMaps and other unprotected kinds without approval, and these are now permanently lost.
+#   That includes the Secrets that they created, and Helm's release Secrets. A value that they overwrite is lost too.
+# - undo restores nothing, whoever deleted it. Turning it on after an accident is too late.
+# - An agent whose deletion was denied can go on to delete the unprotected objects around its target.
+#
+# The values under `default` apply only to the environment `default`. Another ProtectedEnvironment, such as one that
+# `kubectl countersign protect` creates, retains volumes again and copies their PVCs, unless it has `keepDeleted: 0s` too.
+
+history:
+  # Records no history, in any environment.
+  enabled: false
+  # Agents need approval to delete or empty Secrets that they did not create. `enabled: false` alone does not require that.
+  secrets: false
+
+default:
+  # Retains no volumes, so their reclaim policy stays as it is.
+  keepDeleted: 0s
+  # Agents need approval even to delete protected objects that they created themselves.
+  ownWork: ""
