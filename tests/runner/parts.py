@@ -11,7 +11,9 @@ from pathlib import PurePath
 import pytest
 
 MAIN = "main"
-"""The cluster tests of CI: those that share a cluster and are not `nightly`, and the upgrade."""
+"""The cluster tests of CI: those that share a cluster and are not `nightly`, the upgrade, and the
+comparison with docs/security/admission-objects.yaml.
+"""
 _REST = "rest"
 
 SLOW_UNIT_TESTS = (
@@ -34,6 +36,7 @@ OWN_CLUSTER = {
     "compatibility": ("test_released_plugins", "test_unreliable_api_server", "test_versions"),
     "gitops": ("test_gitops", "test_real_argo_cd"),
     "installation": (
+        "test_approval_only",
         "test_commands",
         "test_install",
         "test_last_resort",
