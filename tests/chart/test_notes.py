@@ -138,6 +138,15 @@ def test_notes_warn_that_network_policy_does_not_apply_on_host_network(chart: Ch
     assert said not in chart.notes(narrowed)
 
 
+def test_notes_name_own_work_and_the_value_that_turns_it_off(chart: Chart) -> None:
+    second_line = chart.notes({**NAMED, "default": {"ownWork": "72h"}}).splitlines()[1]
+    assert "own work, which the agent itself created in the last 72h" in second_line
+    flags = shlex.split(second_line.partition("To turn that off: ")[2])
+    assert "ownWork:" in chart.render(NAMED)
+    assert "ownWork:" not in chart.render(NAMED, *flags)
+    assert "own work" not in chart.notes({**NAMED, "default": {"ownWork": ""}})
+
+
 def test_notes_in_audit_mode_do_not_promise_denials(chart: Chart) -> None:
     notes = chart.notes({**NAMED, "default": {"mode": "Audit"}})
     assert "requires a reviewer's approval" not in notes
