@@ -130,8 +130,10 @@ def get_release_revision(cluster):
 
 
 def upgrade_as_documented(own):
-    for section in ("Upgrade", "Roll back"):
-        _life.run_documented_commands(own, "alice", "docs/installation/upgrade.md", section=section)
+    """Runs the page's commands for the chart. Those for the plugin need pipx and a package index."""
+    for command in ("helm upgrade", "helm rollback"):
+        page = "docs/installation/upgrade.md"
+        [_] = _life.run_documented_commands(own, "alice", page, only=command)
     assert own.api.get(DEFAULT)["spec"]["ownWork"] == "3h"
     assert_protection_active(own)
 
