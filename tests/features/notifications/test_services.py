@@ -110,7 +110,6 @@ def test_teams_gets_every_request_whole_with_a_link_and_without_backslashes(deli
     received = deliver("Teams", notification=combine_notifications([one] * count))
 
     cards = [json.loads(line) for line in received.splitlines()]
-    assert all(len(json.dumps(card)) < 28_000 for card in cards)
     texts = [card["attachments"][0]["content"]["body"][-1]["text"] for card in cards]
     lines = "\n\n".join(texts).split("\n\n")
     address = f"https://ui.example.com/requests/{request.meta.name}"
@@ -118,6 +117,13 @@ def test_teams_gets_every_request_whole_with_a_link_and_without_backslashes(deli
     assert lines.count(f"kubectl countersign approve {request.meta.name}") == count
     assert sum(line.endswith('END"') for line in lines) == count
     assert [line for line in lines if "\\" in line or "\n" in line] == []
+
+
+@pytest.mark.parametrize("character", ['"', "\N{CYRILLIC SMALL LETTER YA}", "\N{ROCKET}"])
+def test_no_text_makes_a_card_too_large_for_teams(deliver, character):
+    text = "\n".join([character * 500] * 30)
+    cards = deliver("Teams", notification=Notification(character * 500, text)).splitlines()
+    assert max(len(json.dumps(json.loads(card))) for card in cards) < 28_000
 
 
 @pytest.mark.parametrize("separator", [",", ", ", ";", " "])

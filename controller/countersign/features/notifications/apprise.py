@@ -28,8 +28,8 @@ _UNESCAPED_CREDENTIALS: Final = re.compile(r"[^/?#@:]*:[^/?#@]*[/?#][^=]*[^/=]@(
 # Matches a valid mail URL that only looks like one with an unescaped password:
 # HOST:PORT/SOMEBODY@ELSEWHERE.
 _MAIL_URL_WITH_PORT: Final = re.compile(r"mailtos?://[^/?#@:]*:(25|465|587|2525)/", re.IGNORECASE)
-# Teams takes 28 kB, and JSON needs six bytes for a character that `escape_markup` has replaced.
-_MAX_TEAMS_CARD_LENGTH: Final = 4000
+# Teams takes 28 kB. JSON's escapes can triple the text's size in UTF-8, and the title needs 3 kB.
+_MAX_TEAMS_TEXT_BYTES: Final = 8000
 # Only our own addresses look like this, because `escape_markup` replaces the colon in others' text.
 _LINK_LINE: Final = re.compile(r"https://\S+")
 
@@ -89,7 +89,8 @@ class AppriseSender:
             service.overflow_mode = OverflowMode.TRUNCATE
             if _is_teams(service):
                 service.overflow_mode = OverflowMode.SPLIT
-                service.body_maxlen = _MAX_TEAMS_CARD_LENGTH
+                service.body_maxlen = _MAX_TEAMS_TEXT_BYTES
+                service.maxlen_in_bytes = True
         return service
 
 
