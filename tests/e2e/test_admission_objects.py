@@ -13,13 +13,11 @@ from tests.docs.enforced import CA_BUNDLE, FILE, KEY, OWNER_UID, REVIEWERS
 from tests.e2e import _life
 from tests.support.person import ShellUser
 
+IS_NEWER = os.environ.get("KUBERNETES_VERSION") in binaries.NEWER
 pytestmark = [
     pytest.mark.local_only(reason="needs a new installation"),
     pytest.mark.kubernetes_1_36(reason="older versions get a webhook for the mutating policy"),
-    pytest.mark.skipif(
-        os.environ.get("KUBERNETES_VERSION") in binaries.NEWER,
-        reason="the file names the built-in roles of Kubernetes 1.36",
-    ),
+    pytest.mark.skipif(IS_NEWER, reason="the file names the built-in roles of Kubernetes 1.36"),
 ]
 API = "/apis/admissionregistration.k8s.io/v1"
 ADDED_METADATA = ("uid", "resourceVersion", "generation", "creationTimestamp", "managedFields")

@@ -229,6 +229,21 @@ def test_deletion_of_a_terminating_object_passes_if_it_is_approved_or_needs_no_a
     assert story.delete(by=build_user_info("alice")).reason is Reason.NOT_HELD
 
 
+def test_update_that_counts_as_the_deletion_of_a_terminating_object_asks_for_no_approval(story):
+    story.update_spec("protectedenvironments", "default", protectFrom="People")
+    story.world.create("services", "web", namespace="payments", spec={})
+    begin_deletion(story, "services", "web", "payments")
+    old = story.world.get("services", "web", namespace="payments")
+    owner = {"apiVersion": "v1", "kind": "ConfigMap", "name": "gone", "uid": "u"}
+    new = {**old, "metadata": {**old["metadata"], "ownerReferences": [owner]}}
+    dave = build_user_info("dave")
+    update = story.world.build_admission_request(
+        dave, Operation.UPDATE, "services", "web", namespace="payments", old=old, new=new
+    )
+    assert story.main.ask(update).reason is Reason.NO_TARGET
+    assert story.world.list_change_requests() == []
+
+
 def test_terminating_environment_opens_no_change_request_and_its_dry_run_still_passes(story):
     story.add_environment(
         "prod", protectFrom="People", namespaces={"selector": {"matchLabels": PROD}}

@@ -385,7 +385,7 @@ def test_raw_api_errors_are_replaced_by_readable_messages(site, page):
         wait_for_status_text(page, words)
 
 
-def test_browser_that_escapes_the_origin_is_told_to_use_another_at_sign_in(site, person):
+def test_sign_in_suggests_another_browser_if_this_one_escapes_the_origin(site, person):
     """Google's Play services do that for Firefox on Android 13, and OpenSSH does not accept it."""
     page = person(PHONE).page
     page.goto(URL)

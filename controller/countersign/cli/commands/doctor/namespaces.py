@@ -72,7 +72,7 @@ def check_agents_watch_their_namespaces(
         yield Finding(
             FindingState.CHECK,
             "Some agents may delete a namespace but not watch it, so their approved `kubectl delete namespace` never returns:",
-            f"run the commands above, if any. Give each other agent a ClusterRole to watch its namespaces: {MANUAL}agents/shared-agents.md#kubernetes-mcp-server",
+            f"if a line above is a command, run it. Otherwise, give that agent a ClusterRole to watch these namespaces: {MANUAL}agents/shared-agents.md#kubernetes-mcp-server",
             tuple(lines),
         )
 
