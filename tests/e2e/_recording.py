@@ -40,18 +40,22 @@ def wait_until_recording(cluster, namespace, *, is_recording=True):
 
 
 def wait_for_evidence(cluster):
-    """Returns a value for `--since` that lies after all gaps."""
+    """Waits for a new renewal that lies after all gaps, and returns a value for `--since`."""
+    begun = datetime.now(UTC)
 
-    def is_recording():
-        now = datetime.now(UTC).replace(microsecond=0)
+    def find_obstacle():
         stored = cluster.api.get(EVIDENCE) if cluster.api.exists(EVIDENCE) else {}
-        coverage = parse_coverage(stored, now)
-        is_served = coverage.served and coverage.served[-1].end > now
-        inferred = coverage.infer_gaps(now - RENEWAL_INTERVAL)  # Replicas renew at different times.
-        is_over = all(gap.end < now for gap in (*coverage.gaps, *inferred))
-        return is_served and is_over and coverage.is_known(Period(now, now))
+        coverage = parse_coverage(stored, begun)
+        if not coverage.served or coverage.served[-1].end <= begun:
+            return "no replica has renewed the evidence"
+        renewed = coverage.served[-1].end.replace(microsecond=0)  # `--since` has whole seconds.
+        if not coverage.is_known(Period(renewed, renewed)):
+            return "no evidence is kept"
+        # Replicas renew at different times.
+        gaps = [*coverage.gaps, *coverage.infer_gaps(renewed - RENEWAL_INTERVAL)]
+        return "; ".join(f"until {gap.end}: {gap.cause}" for gap in gaps if gap.end >= renewed)
 
-    waiting.until(is_recording, "the webhook was to be recording", timeout=150)
+    waiting.until_no_obstacle(find_obstacle, "the webhook was to be recording", timeout=150)
     return render_time(datetime.now(UTC))
 
 
