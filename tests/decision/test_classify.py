@@ -111,6 +111,26 @@ GUARDED = [
         Deletion,
     ),
     (
+        "an owner keeps its UID, but gets a name that makes it count as gone",
+        build_request(
+            "UPDATE",
+            "namespaces",
+            old=build_object(metadata=OWNED),
+            new=build_object(metadata={"ownerReferences": [{"uid": "u", "name": "gone"}]}),
+        ),
+        Deletion,
+    ),
+    (
+        "an owner gets a newer API version",
+        build_request(
+            "UPDATE",
+            "namespaces",
+            old=build_object(metadata={"ownerReferences": [{"apiVersion": "example.com/v1"}]}),
+            new=build_object(metadata={"ownerReferences": [{"apiVersion": "example.com/v2"}]}),
+        ),
+        UnprotectedRequest,
+    ),
+    (
         "a namespace loses an owner",
         build_request("UPDATE", "namespaces", old=build_object(metadata=OWNED), new=build_object()),
         UnprotectedRequest,

@@ -114,24 +114,23 @@ class OwnerResolver:
         Owners that cannot be read are listed in the result's `unreadable`; nothing is raised. The
         search stops after `_MAX_OWNERS` owners, and any further ones count as unreadable.
         """
-        found: dict[str, _ResolvedOwner] = {}  # by UID
+        found: dict[tuple[str, ...], _ResolvedOwner] = {}  # with the same keys as `_known`
         waiting = [document]
         while waiting:
             dependant = waiting.pop()
             for reference in get_list(dependant, "metadata", "ownerReferences"):
-                uid = get_string(reference, "uid")
-                if uid in found or _is_ephemeral_owner(reference):
-                    continue
-                if len(found) >= _MAX_OWNERS:
-                    # No owner has the UID "". This one entry stands for all that are not followed.
-                    found[""] = _ResolvedOwner(unclear=f"more than {_MAX_OWNERS} owners")
-                    break
                 namespace = get_namespace(dependant)
                 key = (namespace, *(get_string(reference, field) for field in _REFERENCE_FIELDS))
+                if key in found or _is_ephemeral_owner(reference):
+                    continue
+                if len(found) >= _MAX_OWNERS:
+                    # This one entry stands for all owners that are not followed.
+                    found[()] = _ResolvedOwner(unclear=f"more than {_MAX_OWNERS} owners")
+                    break
                 if key not in self._known:
                     self._known[key] = await self._read_owner(reference, namespace)
-                found[uid] = self._known[key]
-                waiting.append(found[uid].document)
+                found[key] = self._known[key]
+                waiting.append(found[key].document)
         return _build_owner_chain(found.values())
 
     async def _read_owner(self, reference: JsonObject, namespace: str) -> _ResolvedOwner:
@@ -255,13 +254,13 @@ def trim_to_followed_owners(document: JsonObject) -> JsonObject:
     One object may have a megabyte of them. An oversized one becomes one that cannot be resolved.
     """
     references = get_list(document, "metadata", "ownerReferences")
-    followed: dict[str, JsonObject] = {}
+    followed: dict[tuple[str, ...], JsonObject] = {}
     # An ephemeral owner is not followed, but shows that the object is no top-level owner.
     for each in [each for each in references if not _is_ephemeral_owner(each)] or references[:1]:
         fields = {key: get_string(each, key) for key in _REFERENCE_FIELDS}
         if sum(map(len, fields.values())) > _MAX_REFERENCE_CHARACTERS:
             fields = {"apiVersion": "oversized reference", "kind": "owner", "uid": "oversized"}
-        followed.setdefault(fields["uid"], fields)
+        followed[tuple(fields.values())] = fields
         if len(followed) > _MAX_OWNERS:
             break
     metadata = {**get_mapping(document, "metadata"), "ownerReferences": list(followed.values())}

@@ -272,11 +272,16 @@ def _classify_namespace_update(
 
 def _adds_owner_reference(request: Request) -> bool:
     """Whether the garbage collector may now delete the object together with an owner."""
-    return bool(_get_owner_uids(request.object) - _get_owner_uids(request.old_object))
+    return bool(_list_owners(request.object) - _list_owners(request.old_object))
 
 
-def _get_owner_uids(document: JsonObject | None) -> set[str]:
-    return {get_string(each, "uid") for each in get_list(document, "metadata", "ownerReferences")}
+def _list_owners(document: JsonObject | None) -> set[tuple[str, ...]]:
+    """The group, kind, name and UID of each owner. If one of them is false, it counts as gone."""
+    owners = set()
+    for owner in get_list(document, "metadata", "ownerReferences"):
+        group = get_string(owner, "apiVersion").rpartition("/")[0]
+        owners.add((group, *(get_string(owner, field) for field in ("kind", "name", "uid"))))
+    return owners
 
 
 def is_scale_to_zero(request: Request) -> bool:

@@ -7,6 +7,7 @@ import pytest
 from countersign.api.data_owners import ObservedOwners
 from countersign.api.types import GroupResource, Target
 from countersign.cache.owners import OwnerResolver, trim_to_ownership_fields
+from countersign.kube.cel import quote_string, quote_string_list
 from countersign.operator.protection import observed_owners
 from countersign.operator.protection.observed_owners import (
     MAX_OBJECTS_PER_KIND,
@@ -178,3 +179,57 @@ async def test_padded_owner_references_are_reported_and_not_cached(padded, paddi
     assert DATABASES in (await operator.send_pvc_events("claim1")).kinds
     assert len(repr((operator.owners._owned, operator.owners._ancestry._known))) < 20_000
     assert not operator.owners.build_data_owners_known_condition(build_environment()).holds
+
+
+@pytest.mark.parametrize("is_false_first", [True, False])
+async def test_false_owner_with_the_same_uid_does_not_hide_the_real_one(is_false_first):
+    operator = OwnerTrackerHarness(real="ConfigMap/owner", false="Database/any")
+    operator.family.secret = {"databases"}  # so that the claim cannot be checked
+    claims = [operator.family.object("real"), operator.family.object("false")]
+    claims[1]["metadata"]["ownerReferences"][0]["uid"] = "ConfigMap/owner"
+    for claim in reversed(claims) if is_false_first else claims:
+        operator.owners.handle_watch_event("ADDED", claim)
+        await operator.owners.resolve_new_owners()
+    assert (CONFIG_MAPS, "ConfigMap/owner") in operator.owners.observed.objects
+
+
+@pytest.mark.parametrize("falsehood", [{"kind": "Secret"}, {"kind": "Pod"}, {"apiVersion": "v0"}])
+@pytest.mark.parametrize("dependent", ["claim", "Database/db"])
+async def test_false_reference_does_not_hide_the_next_one_of_the_same_object(dependent, falsehood):
+    operator = OwnerTrackerHarness(claim="Database/db", Database_db="ConfigMap/owner")
+    build_honest_object = operator.family.object
+
+    def build_object(uid, **fields):
+        document = build_honest_object(uid, **fields)
+        references = document["metadata"]["ownerReferences"]
+        if uid == dependent:
+            references.insert(0, references[0] | falsehood)
+        return document
+
+    operator.family.object = build_object
+    assert (CONFIG_MAPS, "ConfigMap/owner") in (await operator.send_pvc_events("claim")).objects
+
+
+@pytest.mark.parametrize("letter", ["a", "😀"])
+def test_long_uids_make_the_webhook_match_only_their_own_kind_as_a_whole(letter):
+    count = 20_000 // len(quote_string(letter * 200))
+    false = [
+        Target("", "v1", "secrets", "x", "tenant", f"{number}{letter * 200}")
+        for number in range(count)
+    ]
+    real = Target("", "v1", "configmaps", "x", "shop", "map-1")
+    assert group_data_owners_by_kind([*false, real]) == ObservedOwners(
+        frozenset({false[0].kind}), frozenset({(CONFIG_MAPS, "map-1")})
+    )
+
+
+def test_uids_of_all_kinds_together_are_limited():
+    owners = [
+        Target("example.k8s.io", "v1", f"kind{number % 20}", "x", "tenant", f"{number:036}")
+        for number in range(20 * MAX_OBJECTS_PER_KIND)
+    ]
+    found = group_data_owners_by_kind(owners)
+    assert 0 < len(quote_string_list(uid for _, uid in found.objects)) < 20_000
+    assert all(
+        each.kind in found.kinds or (each.kind, each.uid) in found.objects for each in owners
+    )

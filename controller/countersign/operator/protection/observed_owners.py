@@ -8,7 +8,7 @@ delete all others, even while the webhook is down.
 """
 
 import asyncio
-from collections import Counter
+from collections import defaultdict
 from collections.abc import Callable, Container, Iterable
 from typing import Final
 
@@ -17,6 +17,7 @@ from countersign.api.names import GROUP
 from countersign.api.protected_kinds import DATA_KINDS
 from countersign.api.types import GroupResource, ProtectedEnvironment, Target
 from countersign.cache.owners import OwnerResolver, trim_to_followed_owners
+from countersign.kube.cel import quote_string_list
 from countersign.kube.document import JsonObject, get_list, get_uid
 from countersign.operator.reports import Condition
 
@@ -25,6 +26,8 @@ MAX_OBJECTS_PER_KIND: Final = 200
 
 With more, the webhook covers the whole kind, since CEL expressions have a limited length.
 """
+MAX_UIDS_LENGTH: Final = 16_000
+"""The same limit for all kinds together, in characters of CEL. A reference's UID can be any text."""
 
 # seconds between full scans for objects that own PVCs, since such an owner may itself have gained
 # an owner
@@ -55,8 +58,9 @@ class OwnerTracker:
         self._new: dict[str, JsonObject] = {}
         self._has_new_objects = asyncio.Event()
         self._ancestry = ancestry()
-        self._owners: dict[str, Target] = {}
-        self._owners_before_rescan: dict[str, Target] = {}
+        # Not by UID: anybody can write a reference with a real owner's UID and another kind.
+        self._owners: set[Target] = set()
+        self._owners_before_rescan: set[Target] = set()
         self._unreadable_kinds: set[str] = set()
         self._kinds: frozenset[GroupResource] = frozenset()
         self.observed = ObservedOwners()
@@ -87,7 +91,7 @@ class OwnerTracker:
     def _start_rescan(self) -> None:
         self._ancestry = self._make()
         self._owners_before_rescan = self._owners
-        self._owners = {}
+        self._owners = set()
         self._unreadable_kinds = set()
         self._new = dict(self._owned)
 
@@ -95,20 +99,18 @@ class OwnerTracker:
         """Read the owners of new objects. Return whether the admission objects must change."""
         self._has_new_objects.clear()
         new, self._new = self._new, {}
-        earlier, self._owners_before_rescan = self._owners_before_rescan, {}
+        earlier, self._owners_before_rescan = self._owners_before_rescan, set()
         is_incomplete = False
         for document in new.values():
             above = await self._ancestry.find_owners(document)
             self._owners.update(
-                (owner.uid, owner)
-                for owner in above.owners
-                if owner.kind not in self._protected_kinds
+                owner for owner in above.owners if owner.kind not in self._protected_kinds
             )
             self._unreadable_kinds.update(above.unreadable)
             is_incomplete |= above.is_worth_retrying
         if is_incomplete:  # A failed read hides the owners above it, so do not forget any.
             self._owners |= earlier
-        found = group_data_owners_by_kind(self._owners.values(), self._kinds)
+        found = group_data_owners_by_kind(self._owners, self._kinds)
         if found == self.observed:
             return False
         self.observed, self._kinds = found, found.kinds
@@ -137,21 +139,27 @@ def group_data_owners_by_kind(
 ) -> ObservedOwners:
     """Decide which owners are protected as a whole kind, and which as single objects.
 
-    Owners in Kubernetes' own API groups are single objects, up to MAX_OBJECTS_PER_KIND of a kind.
+    Owners in Kubernetes' own API groups are single objects, as far as their UIDs fit the limits.
     `already_protected_kinds` stay protected, so that new objects of such a kind are covered at
     once.
     """
-    kinds, objects = set(already_protected_kinds), set()
+    kinds = set(already_protected_kinds)
+    uids: defaultdict[GroupResource, set[str]] = defaultdict(set)
     for owner in owners:
-        if owner.group in ("", "apps", "batch") or owner.group.endswith(".k8s.io"):
-            objects.add((owner.kind, owner.uid))
+        is_common = owner.group in ("", "apps", "batch") or owner.group.endswith(".k8s.io")
+        if is_common and owner.kind not in kinds:
+            uids[owner.kind].add(owner.uid)
         else:
             kinds.add(owner.kind)
-    kinds |= {
-        kind
-        for kind, count in Counter(kind for kind, _ in objects).items()
-        if count > MAX_OBJECTS_PER_KIND
-    }
-    return ObservedOwners(
-        frozenset(kinds), frozenset(each for each in objects if each[0] not in kinds)
-    )
+
+    # The shortest lists come first, so that a long one widens only its own kind.
+    lengths = {kind: len(quote_string_list(uids[kind])) for kind in uids}
+    objects: set[tuple[GroupResource, str]] = set()
+    remaining = MAX_UIDS_LENGTH
+    for kind in sorted(uids, key=lambda kind: (lengths[kind], str(kind))):
+        if len(uids[kind]) > MAX_OBJECTS_PER_KIND or lengths[kind] > remaining:
+            kinds.add(kind)
+        else:
+            objects.update((kind, uid) for uid in uids[kind])
+            remaining -= lengths[kind]
+    return ObservedOwners(frozenset(kinds), frozenset(objects))

@@ -1,4 +1,4 @@
-"""Objects that are restored at the same time share the read of an owner outside the plan."""
+"""How `undo` reads owners outside the plan. Objects that are restored together share a read."""
 
 from contextlib import suppress
 from threading import Barrier, BrokenBarrierError
@@ -7,7 +7,8 @@ import pytest
 
 from countersign.cli.cluster.kubectl import KubectlError
 from countersign.features.undo.cli.apply import owners
-from countersign.kube.document import get_owner_uids, get_uid
+from countersign.features.undo.cli.read.dependents import find_owners_of_claims
+from countersign.kube.document import get_namespace, get_owner_uids, get_uid
 from tests.features.undo.cli._databases import owned_by
 from tests.features.undo.cli._history import FORBIDDEN, TIMEOUT, build
 
@@ -62,3 +63,11 @@ def test_different_owners_are_read_at_the_same_time(shop, owner, monkeypatch):
     barrier = make_reads_overlap(monkeypatch, 30)
     assert shop.undo() == 0
     assert not barrier.broken
+
+
+def test_false_name_does_not_hide_the_owners_above_a_pvcs_real_owner(shop, owner):
+    middle = shop.create(build("ConfigMap", "middle", metadata=owned_by(owner)))
+    [real] = owned_by(middle)["ownerReferences"]
+    references = {"ownerReferences": [real | {"name": "false"}, real]}
+    claim = shop.create(build("PersistentVolumeClaim", "data", metadata=references))
+    assert get_uid(owner) in find_owners_of_claims(shop, get_namespace(claim))

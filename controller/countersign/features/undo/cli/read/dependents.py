@@ -57,6 +57,8 @@ def find_owners_of_claims(
     """
     claims = ObjectLocation("", "v1", CLAIMS, namespace, "")
     uids: set[str] = set()
+    # Not by UID, so that a reference with a false name does not hide the owner of its UID.
+    followed: set[tuple[str, OwnerName]] = set()
     try:
         listed = list_all_pages(cluster, claims.collection_path)
         dependents = [claim for claim in listed if get_uid(claim) not in ignored]
@@ -64,8 +66,12 @@ def find_owners_of_claims(
             dependent = dependents.pop()
             for owner in get_list(dependent, "metadata", "ownerReferences"):
                 # Skip pods: a PVC that a pod owns is an ephemeral volume, meant to go with the pod.
-                if owner["uid"] not in uids and owner["kind"] != "Pod":
-                    uids.add(owner["uid"])
+                if owner["kind"] == "Pod":
+                    continue
+                uids.add(owner["uid"])
+                key = (get_namespace(dependent), identify_owner(owner))
+                if key not in followed:
+                    followed.add(key)
                     dependents.append(read_owner(cluster, get_namespace(dependent), owner))
     except KubectlError:
         return None
