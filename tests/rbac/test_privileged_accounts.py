@@ -220,3 +220,22 @@ def test_privileged_accounts_are_reported_by_severity():
         "shop/all may delete persistentvolumeclaims everywhere: ClusterRoleBinding/deletes-bound (ClusterRole/deletes)",
         "shop/other may delete persistentvolumeclaims in bank: RoleBinding/deletes-bound in bank (ClusterRole/deletes)",
     ]
+
+
+@pytest.mark.parametrize(
+    "subject",
+    [
+        *({"to": f"{namespace}:app"} for namespace in ("*", "${NAMESPACE}", "Shop", "a" * 64, "")),
+        *({"to": f"shop:{name}"} for name in ("*", "app\n", "app:more", "a" * 254, "")),
+        *({"group": f"system:serviceaccounts:{name}"} for name in ("*", "shop:app", "a.b", "")),
+    ],
+)
+def test_subject_that_can_name_no_account_grants_nothing(subject):
+    roles = {"edit": [CLAIMS]}
+    assert analyze_privileges(roles, build_binding("edit", **subject)) == analyze_privileges(roles)
+
+
+def test_binding_of_all_accounts_is_described_as_such():
+    binding = build_binding("edit", within="shop", group="system:serviceaccounts")
+    [reason] = analyze_privileges({"edit": [CLAIMS]}, binding).reasons
+    assert reason.description.startswith("every ServiceAccount may delete")

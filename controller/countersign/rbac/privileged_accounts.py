@@ -39,6 +39,7 @@ from countersign.decision.identify import (
     get_exact_username,
     is_glob,
 )
+from countersign.kube.syntax import is_dns_subdomain, is_namespace_name
 from countersign.rbac.assess import build_service_account_user
 from countersign.rbac.bypasses import ADMISSION, BYPASSES, DELETE_VERBS, WRITE_VERBS, RbacPermission
 from countersign.rbac.evaluate import ANY, Binding, PolicyRule, RoleRef
@@ -215,8 +216,8 @@ class PrivilegeReason:
     def description(self) -> str:
         namespace, name = self.account
         who = {
-            ALL_ACCOUNTS: "every ServiceAccount",
             (namespace, ANY): f"every ServiceAccount of {namespace}",
+            ALL_ACCOUNTS: "every ServiceAccount",
         }.get(self.account, f"{namespace}/{name}")
         where = f"in {self.scope}" if self.scope else "everywhere"
         return f"{who} may {self.permission.verbs[0]} {self.permission.resources[0]} {where}: {self.binding}"
@@ -540,6 +541,7 @@ def list_agent_service_accounts(identities: Iterable[AgentIdentity]) -> set[Name
         for identity in identities
         for subject in identity.subjects
         for namespace in _list_subject_namespaces(subject)
+        if namespace == ANY or is_namespace_name(namespace)
     }
 
 
@@ -575,13 +577,20 @@ def _list_subject_namespaces(subject: Subject) -> Collection[str]:
 
 
 def list_bound_service_accounts(binding: Binding) -> Iterable[NamespacedName]:
-    """The ServiceAccounts among a binding's subjects, including those in its groups."""
+    """The ServiceAccounts among a binding's subjects, including those in its groups.
+
+    Kubernetes accepts any text in a subject, such as `${NAMESPACE}` or `*`. One that no account can
+    have grants nothing, and is left out.
+    """
     for user in binding.users:
         if user.startswith(SERVICE_ACCOUNT_PREFIX):
             namespace, _, name = user.removeprefix(SERVICE_ACCOUNT_PREFIX).partition(":")
-            yield namespace, name
+            if is_namespace_name(namespace) and is_dns_subdomain(name):
+                yield namespace, name
     for group in binding.groups:
         if group in _GROUPS_OF_ALL_ACCOUNTS:
             yield ALL_ACCOUNTS
         elif group.startswith(f"{_SERVICE_ACCOUNTS_GROUP}:"):
-            yield group.removeprefix(f"{_SERVICE_ACCOUNTS_GROUP}:"), ANY
+            namespace = group.removeprefix(f"{_SERVICE_ACCOUNTS_GROUP}:")
+            if is_namespace_name(namespace):
+                yield namespace, ANY
