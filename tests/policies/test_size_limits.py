@@ -11,11 +11,13 @@ from countersign.api.data_owners import ObservedOwners
 from countersign.api.deletion_triggers import DeletionTrigger
 from countersign.api.names import GROUP
 from countersign.api.protected_kinds import STATEFUL_SETS
-from countersign.api.types import AgentIdentity, Meta, Mode, Subject, SubjectKind
+from countersign.api.types import AgentIdentity, Meta, Mode, Namespace, Subject, SubjectKind
 from countersign.policies.shards import (
+    MAX_NAMESPACES_OF_AGENTS,
     MAX_SHARD_LENGTH,
     MAX_SHARD_NAMES,
     MAX_SHARDS,
+    select_namespaces_that_fit,
     split_identities_into_cel_shards,
 )
 from countersign.rbac.privileged_accounts import BASELINE_PRIVILEGED_ACCOUNTS, PrivilegedAccounts
@@ -44,7 +46,7 @@ from tests.support.admission import (
     list_called_webhooks,
 )
 from tests.support.agent_rules import compile_admission_objects
-from tests.support.objects import build_account_subject, build_identity
+from tests.support.objects import MINUTE, NOW, build_account_subject, build_identity
 
 
 def test_match_condition_errs_towards_matching_with_many_environments():
@@ -311,6 +313,39 @@ class TestAgentOnlyNamespace:
                 SimulatedRequest(self.NEWCOMER, "DELETE", "pods", old=build_object()),
             )
             assert found == {"agent": names, "sponsor": sponsors}
+
+    @pytest.mark.parametrize(
+        "username",
+        [
+            "system:serviceaccount:agents-2:bot",
+            "system:serviceaccount:",
+            "a:b:agents:bot",
+            "agents",
+        ],
+    )
+    def test_similar_username_is_no_agent(self, username):
+        built = compile_admission_objects(self.SITE, (), (DEFAULT,))
+        deletion = build_delete_request(username, "namespaces", build_namespace())
+        assert list_called_webhooks(find_webhook_configuration(built), deletion) == []
+
+    def test_namespaces_past_the_limit_push_out_no_older_one_and_no_registered_agent(self):
+        namespaces = [
+            Namespace(Meta(f"{9999 - number:063}", created=NOW + number * MINUTE), {}, {}, "")
+            for number in range(MAX_NAMESPACES_OF_AGENTS + 1)
+        ]
+        names = [namespace.meta.name for namespace in namespaces]
+        listed = select_namespaces_that_fit(reversed(namespaces))
+        assert listed == names[:-1]
+        registered = build_identity("late", build_account_subject(names[-1], "late"))
+        built = compile_admission_objects(
+            replace(SITE, agents_only=tuple(listed)),
+            [*build_many_agents(500), registered],
+            (DEFAULT,),
+        )
+        for account in (f"{names[0]}:any", f"{names[-2]}:any", f"{names[-1]}:late"):
+            user = f"system:serviceaccount:{account}"
+            deletion = build_delete_request(user, "namespaces", build_namespace())
+            assert len(list_called_webhooks(find_webhook_configuration(built), deletion)) == 1
 
     def test_agents_cannot_label_a_namespace_as_reserved_for_agents(self):
         marked = build_namespace("ci", {"kube-countersign.dev/accounts": "agents"})

@@ -7,7 +7,7 @@ from collections.abc import Collection, Iterable, Mapping
 from dataclasses import dataclass, field
 from typing import Final
 
-from countersign.api.types import AgentIdentity, Subject, SubjectKind
+from countersign.api.types import AgentIdentity, Namespace, Subject, SubjectKind
 from countersign.decision.identify import BUILTIN_CONTROLLERS, SERVICE_ACCOUNT_PREFIX, is_glob
 from countersign.kube.cel import (
     build_cel_lookup_table,
@@ -34,6 +34,8 @@ _ENTRY_OVERHEAD: Final = 10
 # The agent list is split into shards of one CEL expression each. Six full shards keep the webhook
 # configuration and each policy below etcd's limit of 1.5 MB for an object.
 MAX_SHARDS: Final = 6
+# The first shard lists the namespaces of agents. This many fit even if each name is 63 characters.
+MAX_NAMESPACES_OF_AGENTS: Final = 1_200
 
 
 @dataclass(frozen=True, slots=True)
@@ -60,16 +62,13 @@ class AgentShard:
 
         The API server evaluates this for all requests, so one list holds all usernames.
         """
-        named = (
-            [f"{self.requester.lowercase_username} in {quote_string_list(self.named)}"]
-            if self.named
-            else []
-        )
-        return join_with_or(
-            *map(self._build_service_account_in_namespace_cel, self.agents_only),
-            *named,
-            *self.others.values(),
-        )
+        conditions = []
+        if self.agents_only:
+            conditions.append(self._build_in_namespace_of_agents_cel())
+        if self.named:
+            username = self.requester.lowercase_username
+            conditions.append(f"{username} in {quote_string_list(self.named)}")
+        return join_with_or(*conditions, *self.others.values())
 
     @property
     def match_except_controllers_cel(self) -> str:
@@ -95,16 +94,20 @@ class AgentShard:
         `table_variable` is a CEL variable that holds `username_table_cel`.
         """
         found = "[]"
-        for namespace in self.agents_only:
-            found = f"({self._build_service_account_in_namespace_cel(namespace)} ? [{self.requester.username}.substring({len(_build_username_prefix(namespace))})] : {found})"
+        if self.agents_only:
+            username = self.requester.username
+            account = f'{username}.substring({username}.lastIndexOf(":") + 1)'
+            found = f"({self._build_in_namespace_of_agents_cel()} ? [{account}] : [])"
         return (
             build_cel_table_lookup(table_variable, self.requester.lowercase_username, found)
             if self.named
             else found
         )
 
-    def _build_service_account_in_namespace_cel(self, namespace: str) -> str:
-        return f"{self.requester.username}.startsWith({quote_string(_build_username_prefix(namespace))})"
+    def _build_in_namespace_of_agents_cel(self) -> str:
+        username = self.requester.username
+        is_account = f"{username}.startsWith({quote_string(SERVICE_ACCOUNT_PREFIX)})"
+        return f'{is_account} && {username}.split(":")[2] in {quote_string_list(self.agents_only)}'
 
 
 @dataclass(frozen=True, slots=True)
@@ -116,6 +119,12 @@ class ShardAssignment:
 
     shards: tuple[AgentShard, ...]
     left_out: tuple[str, ...] = ()
+
+
+def select_namespaces_that_fit(namespaces_of_agents: Iterable[Namespace]) -> list[str]:
+    """The names for `agents_only`. The oldest come first, so that a new one pushes out no other."""
+    ordered = sorted(namespaces_of_agents, key=_get_creation_sort_key)
+    return [namespace.meta.name for namespace in ordered[:MAX_NAMESPACES_OF_AGENTS]]
 
 
 def split_identities_into_cel_shards(
@@ -130,7 +139,7 @@ def split_identities_into_cel_shards(
     does not fit completely is left out completely, and takes no space.
     """
     # The first shard matches the namespaces of `agents_only`, so it exists even without identities.
-    builders = [_ShardBuilder()] if agents_only else []
+    builders = [_ShardBuilder(length=len(quote_string_list(agents_only)))] if agents_only else []
     left_out: list[str] = []
     implied_usernames = _find_accounts_named_after_identity(
         identities, tuple(map(_build_username_prefix, agents_only))
@@ -220,8 +229,8 @@ def get_exact_usernames(subject: Subject) -> tuple[str, ...]:
     return (lower_ascii(subject.name),)
 
 
-def _get_creation_sort_key(identity: AgentIdentity) -> tuple[str, str]:
-    return (identity.meta.created.isoformat() if identity.meta.created else "", identity.meta.name)
+def _get_creation_sort_key(resource: AgentIdentity | Namespace) -> tuple[str, str]:
+    return (resource.meta.created.isoformat() if resource.meta.created else "", resource.meta.name)
 
 
 @dataclass(slots=True)

@@ -46,6 +46,7 @@ from countersign.operator.metrics import OperatorMetrics
 from countersign.operator.reports import Condition, StatusReport, build_environment_event
 from countersign.operator.status import StatusWriter
 from countersign.policies.last_reviewers import has_too_few_reviewers_to_add_another
+from countersign.policies.shards import select_namespaces_that_fit
 from countersign.policies.webhooks.finalizers import match_enforced_namespace
 
 
@@ -342,7 +343,11 @@ class ProtectionReconciler:
         reviewers = tuple(
             drop_expired_keys(each, self._clock.now()) for each in snapshot.reviewers.values()
         )
-        agents_only = list(filter(snapshot.is_namespace_of_agents, snapshot.namespaces))
+        agents_only = select_namespaces_that_fit(
+            namespace
+            for name, namespace in snapshot.namespaces.items()
+            if snapshot.is_namespace_of_agents(name)
+        )
         is_enforced_cel = match_enforced_namespace(snapshot)
         try:
             left_out = await self._admission.apply_admission_objects(
