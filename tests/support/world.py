@@ -343,7 +343,10 @@ class MemoryApi:
         if answer := self.answers.get(path.rpartition("/")[2]):
             return answer(body)
         if path.endswith("?dryRun=All"):
-            return {**_copy(body), "metadata": {**body["metadata"], "uid": "of-a-dry-run"}}
+            document = _copy(body)
+            self.policy(path, document)
+            document["metadata"]["uid"] = "of-a-dry-run"
+            return document
         where = f"{path}/{body['metadata']['name']}"
         if where in self.objects:
             raise ConflictError(409, f"{where} already exists", "AlreadyExists")

@@ -106,15 +106,47 @@ def test_one_more_dependent_ends_the_request(story, count):
     assert request_deletion(story, "services").reason is Reason.PENDING
 
 
-def test_request_of_an_earlier_version_stays_valid(story):
+def drop_list(_, document):
+    document["metadata"].get("annotations", {}).pop(ANNOTATION_DEPENDENTS, None)
+
+
+def shorten_list(_, document):
+    annotations = document["metadata"]["annotations"]
+    annotations[ANNOTATION_DEPENDENTS] = annotations[ANNOTATION_DEPENDENTS][:10]
+
+
+@pytest.mark.parametrize("kind", ["deployments", PVCS])
+def test_request_without_a_list_covers_no_dependent(story, kind):
+    """An earlier version wrote no list, and another webhook may drop it."""
+    create_object(story, "services", by=None)
+    create_dependent(story, kind, "ledger", "services")
+    first = approve_deletion(story, "services")
+    story.world.update("changerequests", first, lambda request: drop_list("", request))
+    assert approve_deletion(story, "services") != first
+    assert request_deletion(story, "services").reason is Reason.APPROVED
+
+
+def test_target_without_dependents_needs_no_list(story):
+    story.main.api.policy = drop_list
+    create_object(story, "services", by=None)
+    approve_deletion(story, "services")
+    assert request_deletion(story, "services").reason is Reason.APPROVED
+    create_dependent(story, "deployments", "ledger", "services")
+    assert not request_deletion(story, "services").allowed
+
+
+@pytest.mark.parametrize("mutate", [drop_list, shorten_list])
+def test_nobody_is_asked_to_approve_a_request_that_would_lose_its_list(story, mutate):
     create_object(story, "services", by=None)
     create_dependent(story, "deployments", "ledger", "services")
-    request = approve_deletion(story, "services")
-    story.world.update(
-        "changerequests",
-        request,
-        lambda each: each["metadata"]["annotations"].pop(ANNOTATION_DEPENDENTS),
-    )
+    story.main.api.policy = mutate
+    for _ in range(2):
+        answer = request_deletion(story, "services")
+        assert not answer.allowed
+        assert f"removes or changes the annotation {ANNOTATION_DEPENDENTS}" in answer.message
+    assert story.world.list_change_requests() == []
+    story.main.api.policy = lambda *_: None
+    approve_deletion(story, "services")
     assert request_deletion(story, "services").reason is Reason.APPROVED
 
 

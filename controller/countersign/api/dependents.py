@@ -60,7 +60,8 @@ def render_dependents(dependents: Dependents) -> str:
 def parse_dependents(annotations: Mapping[str, str]) -> Dependents | None:
     """Returns the dependents that a change request's annotation lists, or None without one.
 
-    A change request has no such annotation if it predates lists of dependents.
+    A change request has no such annotation if it predates lists of dependents, or if another
+    webhook has dropped it. Its approval then covers none.
 
     An unreadable line is skipped, so the approval does not cover its object.
     """

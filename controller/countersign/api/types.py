@@ -439,7 +439,8 @@ class Losses:
 
     def exceed(self, approved: "Losses") -> bool:
         """Whether there is a new dependent, or a higher count. Unknown volumes count as zero."""
-        if self.dependents and approved.dependents and self.dependents.exceed(approved.dependents):
+        # A change request without a list covers no dependent, since a webhook may have dropped it.
+        if self.dependents and self.dependents.exceed(approved.dependents or Dependents()):
             return True
         if (self.volumes or 0) > (approved.volumes or 0):
             return True

@@ -2,10 +2,17 @@
 
 from collections.abc import Callable
 
-from countersign.api.names import ANNOTATION_LOG, ANNOTATION_REJECTION, GROUP, VERSION
+from countersign.api.names import (
+    ANNOTATION_DEPENDENTS,
+    ANNOTATION_LOG,
+    ANNOTATION_REJECTION,
+    GROUP,
+    VERSION,
+)
 from countersign.api.types import ChangeRequest
 from countersign.api.v1alpha1 import parse_change_request, render_change_request
 from countersign.kube.api import Api, ApiError, ConflictError, NotFoundError
+from countersign.kube.document import JsonObject, get_string
 from countersign.kube.errors import CannotDecideError, MalformedObjectError
 
 _PATH = f"/apis/{GROUP}/{VERSION}/changerequests"
@@ -13,6 +20,10 @@ _PATH = f"/apis/{GROUP}/{VERSION}/changerequests"
 
 _HTTP_UNPROCESSABLE = 422
 _SCHEMA_ERROR_MARKER = " is invalid: "
+DEPENDENTS_DROPPED = (
+    f"Nobody can approve this deletion, because a mutating webhook or policy removes or changes the annotation {ANNOTATION_DEPENDENTS}, in which a change request lists what would be deleted too. "
+    "This request changed nothing. Ask your platform team to exclude ChangeRequests from that webhook or policy."
+)
 
 
 class ApiChangeRequestStore:
@@ -29,12 +40,13 @@ class ApiChangeRequestStore:
     async def create(self, request: ChangeRequest, *, timeout: float) -> bool:
         """Create the change request, or return False if its name is taken.
 
-        Raises CannotDecideError, or MalformedObjectError if the schema can never accept it (for
+        Raises CannotDecideError, or MalformedObjectError if it cannot be stored as it is (for
         example, because a name is too long).
         """
         body = render_change_request(request)
         body["metadata"].setdefault("annotations", {})[ANNOTATION_LOG] = self._position()
         try:
+            await self._check_dependents_are_stored(body, timeout)
             await self._api.create(_PATH, body, timeout=timeout)
         except ConflictError:
             return False
@@ -46,6 +58,18 @@ class ApiChangeRequestStore:
                 ) from error
             raise CannotDecideError(f"no change request could be written ({error}).") from error
         return True
+
+    async def _check_dependents_are_stored(self, body: JsonObject, timeout: float) -> None:
+        """Raise MalformedObjectError if a dry run loses the list of dependents. Raises ApiError.
+
+        No approval of that request would cover them, so reviewers would approve in vain.
+        """
+        path = ("metadata", "annotations", ANNOTATION_DEPENDENTS)
+        if not get_string(body, *path):
+            return
+        stored = await self._api.create(f"{_PATH}?dryRun=All", body, timeout=timeout)
+        if get_string(stored, *path) != get_string(body, *path):
+            raise MalformedObjectError(DEPENDENTS_DROPPED)
 
     async def note_rejection(self, name: str, digest: str, *, timeout: float) -> None:
         """Note on the change request that a rejection was verified. Raises CannotDecideError."""
