@@ -8,7 +8,7 @@ import pytest
 
 from tests.controlplane.paths import ROOT
 
-LATEST: Final = "dea96f50"
+LATEST: Final = "8a57ad8b"
 """The release whose upgrade, rollback and plugin every run tests.
 
 After you change it, run `python -m tests.compatibility.samples`, and then

@@ -254,6 +254,13 @@ def store_gap(cluster: Cluster) -> None:
     wait_for_evidence(cluster)
 
 
+def store_removal(cluster: Cluster) -> None:
+    """Alice removes an agent, which needs no approval."""
+    name = f"{PREFIX}-retired"
+    cluster.api.create(path("agentidentities"), people.identity(name))
+    cluster.delete("alice", path("agentidentities", name)).passed()
+
+
 def _allow_listing(cluster: Cluster, role: str, rule: Json) -> None:
     api = cluster.api
     labels = {f"{OURS}/aggregate-to-webhook": "true"}
@@ -355,6 +362,7 @@ def record_samples(scratch: Path) -> None:
         store_cluster_copies(cluster)
         store_incomplete_copies(cluster, tree)
         store_gap(cluster)
+        store_removal(cluster)
         configuration = cluster.api.get(path("validatingwebhookconfigurations", _versions.HISTORY))
         _write(target / "webhooks.json", [configuration])
         _write(target / "history.json", list_history(cluster))

@@ -112,6 +112,15 @@ def test_logged_write_with_access_is_shown_with_its_reviewer(
     assert "CREATE configmaps shop-access/note-af16bb" in write
 
 
+def test_logged_removal_is_named_as_a_change_that_may_have_ended_protection(
+    capsys: pytest.CaptureFixture[str],
+) -> None:
+    assert main(["log", "deletions", str(STORED / "8a57ad8b/decisions.log")]) == 0
+    output = capsys.readouterr()
+    [removal] = [line for line in (output.out + output.err).splitlines() if "shop-retired" in line]
+    assert "alice@example.com removed" in removal
+
+
 def test_pvc_that_the_target_only_uses_is_read_as_one_that_may_survive() -> None:
     objects = {each["metadata"]["name"]: each for each in load_stored_objects("47a7c422")}
     request = parse_change_request_view(objects["delete-scyllaclusters-shop-database-db-c9f89ec8"])

@@ -32,6 +32,7 @@ EARLIER = (
     "47a7c422",
     "d65a1d59",
     "68731625",
+    "dea96f50",
 )
 FIRST, SECOND, THIRD, FOURTH, FIFTH, SIXTH = EARLIER[:6]
 
