@@ -286,11 +286,6 @@ admissionObjects:
       operations: [UPDATE]
       resources: [statefulsets/scale]
       scope: '*'
-    - apiGroups: [keda.sh]
-      apiVersions: ['*']
-      operations: [CREATE, UPDATE]
-      resources: [scaledobjects]
-      scope: '*'
     failurePolicy: Fail
     matchPolicy: Equivalent
     namespaceSelector: {}
@@ -300,15 +295,12 @@ admissionObjects:
     admissionReviewVersions: [v1]
     matchConditions:
     - name: an-agent
-      expression: (request.userInfo.?username.orValue("").startsWith("system:serviceaccount:agents:"))
+      expression: >-
+        (request.userInfo.?username.orValue("").startsWith("system:serviceaccount:")
+        && request.userInfo.?username.orValue("").split(":")[2] in ["agents"])
     - name: a-change-that-matters
       expression: >-
-        (request.operation in ["CREATE", "UPDATE"])
-        && (request.resource.resource in ["scaledobjects"]) ? (object.?spec.scaleTargetRef.kind.orValue("").lowerAscii() ==
-        "statefulset")
-        && ((oldObject == null)
-        || (object.spec != oldObject.spec)
-        || (object.metadata.?annotations != oldObject.metadata.?annotations)) : ((request.operation in ["DELETE"])
+        ((request.operation in ["DELETE"])
         && ((!(false))
         || ((!(request.?options.propagationPolicy.orValue("") == "Orphan"))
         && ((oldObject.?spec.persistentVolumeClaimRetentionPolicy.whenDeleted.orValue("") == "Delete")
@@ -336,6 +328,11 @@ admissionObjects:
       operations: [CREATE, UPDATE]
       resources: [horizontalpodautoscalers]
       scope: '*'
+    - apiGroups: [keda.sh]
+      apiVersions: ['*']
+      operations: [CREATE, UPDATE]
+      resources: [scaledobjects]
+      scope: '*'
     - apiGroups: ['']
       apiVersions: ['*']
       operations: [UPDATE]
@@ -349,16 +346,15 @@ admissionObjects:
     failurePolicy: Fail
     matchPolicy: Equivalent
     namespaceSelector: {}
-    objectSelector:
-      matchExpressions:
-      - key: kube-countersign.dev/agent
-        operator: Exists
+    objectSelector: {}
     sideEffects: NoneOnDryRun
     timeoutSeconds: 10
     admissionReviewVersions: [v1]
     matchConditions:
     - name: an-agent
-      expression: (request.userInfo.?username.orValue("").startsWith("system:serviceaccount:agents:"))
+      expression: >-
+        (request.userInfo.?username.orValue("").startsWith("system:serviceaccount:")
+        && request.userInfo.?username.orValue("").split(":")[2] in ["agents"])
     - name: may-stop-or-drop-claims
       expression: >-
         ((request.operation in ["CREATE"])
@@ -406,7 +402,9 @@ admissionObjects:
     admissionReviewVersions: [v1]
     matchConditions:
     - name: an-agent
-      expression: (request.userInfo.?username.orValue("").startsWith("system:serviceaccount:agents:"))
+      expression: >-
+        (request.userInfo.?username.orValue("").startsWith("system:serviceaccount:")
+        && request.userInfo.?username.orValue("").split(":")[2] in ["agents"])
     - name: stops-it
       expression: >-
         (request.operation in ["UPDATE"])
@@ -440,7 +438,9 @@ admissionObjects:
     admissionReviewVersions: [v1]
     matchConditions:
     - name: an-agent
-      expression: (request.userInfo.?username.orValue("").startsWith("system:serviceaccount:agents:"))
+      expression: >-
+        (request.userInfo.?username.orValue("").startsWith("system:serviceaccount:")
+        && request.userInfo.?username.orValue("").split(":")[2] in ["agents"])
     - name: stops-it
       expression: >-
         (request.operation in ["UPDATE"])
@@ -470,7 +470,9 @@ admissionObjects:
     admissionReviewVersions: [v1]
     matchConditions:
     - name: an-agent
-      expression: (request.userInfo.?username.orValue("").startsWith("system:serviceaccount:agents:"))
+      expression: >-
+        (request.userInfo.?username.orValue("").startsWith("system:serviceaccount:")
+        && request.userInfo.?username.orValue("").split(":")[2] in ["agents"])
   - name: agents-data.kube-countersign.dev
     clientConfig:
       service:
@@ -717,7 +719,8 @@ admissionObjects:
     matchConditions:
     - name: an-agent-meets-a-rule
       expression: >-
-        ((request.userInfo.?username.orValue("").startsWith("system:serviceaccount:agents:")))
+        ((request.userInfo.?username.orValue("").startsWith("system:serviceaccount:")
+        && request.userInfo.?username.orValue("").split(":")[2] in ["agents"]))
         && [request.resource.resource + (has(request.subResource) ? "/" + request.subResource : "")].exists(kind,
         (request.operation in ["CREATE", "UPDATE"]
         && kind in ["applications", "applicationsets", "customresourcedefinitions", "helmreleases", "kustomizations",
@@ -1198,17 +1201,15 @@ admissionObjects:
     failurePolicy: Fail
     matchPolicy: Equivalent
     namespaceSelector: {}
-    objectSelector:
-      matchExpressions:
-      - key: kube-countersign.dev/agent
-        operator: Exists
+    objectSelector: {}
     sideEffects: NoneOnDryRun
     timeoutSeconds: 10
     admissionReviewVersions: [v1]
     matchConditions:
     - name: an-agent-meets-a-rule
       expression: >-
-        ((request.userInfo.?username.orValue("").startsWith("system:serviceaccount:agents:")))
+        ((request.userInfo.?username.orValue("").startsWith("system:serviceaccount:")
+        && request.userInfo.?username.orValue("").split(":")[2] in ["agents"]))
         && [request.resource.resource + (has(request.subResource) ? "/" + request.subResource : "")].exists(kind,
         (request.operation in ["UPDATE"])
         && object.?metadata.ownerReferences.orValue([]).exists(new, (oldObject == null
@@ -1563,7 +1564,8 @@ admissionObjects:
     matchConditions:
     - name: an-agent-meets-a-rule
       expression: >-
-        ((request.userInfo.?username.orValue("").startsWith("system:serviceaccount:agents:")))
+        ((request.userInfo.?username.orValue("").startsWith("system:serviceaccount:")
+        && request.userInfo.?username.orValue("").split(":")[2] in ["agents"]))
         && [request.resource.resource + (has(request.subResource) ? "/" + request.subResource : "")].exists(kind,
         (request.operation in ["CONNECT"])
         && request.?namespace.orValue("") == "kube-system"
@@ -1747,7 +1749,9 @@ admissionObjects:
         "taint-eviction-controller", "token-cleaner", "ttl-after-finished-controller", "ttl-controller",
         "validatingadmissionpolicy-status-controller", "volumeattributesclass-protection-controller"]))
     - name: not-an-agent
-      expression: '!((request.userInfo.?username.orValue("").startsWith("system:serviceaccount:agents:")))'
+      expression: >-
+        !((request.userInfo.?username.orValue("").startsWith("system:serviceaccount:")
+        && request.userInfo.?username.orValue("").split(":")[2] in ["agents"]))
     - name: needs-only-a-record
       expression: >-
         !((request.?dryRun.orValue(false))
@@ -1789,7 +1793,8 @@ admissionObjects:
         &&
         ((!(request.userInfo.?username.orValue("").matches("^(?s:system:.*|arn:aws[a-z-]*:sts::[0-9]+:assumed-role/AWSServiceRoleForAmazonEKS/[^/]+|eks:(managed|addon-manager|node-manager)|eks:(cloud-controller-manager|network-policy-controller|vpc-resource-controller)|(aks|hcp)Service|service-[0-9]+@container-engine-robot[.]iam[.]gserviceaccount[.]com)$")))
         || (request.userInfo.?username.orValue("") == "system:serviceaccount:countersign:countersign-page"))
-        && (!((request.userInfo.?username.orValue("").startsWith("system:serviceaccount:agents:"))))
+        && (!((request.userInfo.?username.orValue("").startsWith("system:serviceaccount:")
+        && request.userInfo.?username.orValue("").split(":")[2] in ["agents"])))
         && (object.metadata.?finalizers.orValue([]).size() == 0)
         && (object.metadata.?ownerReferences.orValue([]).size() == 0)
         && (object.metadata.?labels.orValue({}).size() <= 8)
@@ -1856,7 +1861,8 @@ admissionObjects:
         &&
         ((!(request.userInfo.?username.orValue("").matches("^(?s:system:.*|arn:aws[a-z-]*:sts::[0-9]+:assumed-role/AWSServiceRoleForAmazonEKS/[^/]+|eks:(managed|addon-manager|node-manager)|eks:(cloud-controller-manager|network-policy-controller|vpc-resource-controller)|(aks|hcp)Service|service-[0-9]+@container-engine-robot[.]iam[.]gserviceaccount[.]com)$")))
         || (request.userInfo.?username.orValue("") == "system:serviceaccount:countersign:countersign-page"))
-        && (!((request.userInfo.?username.orValue("").startsWith("system:serviceaccount:agents:"))))
+        && (!((request.userInfo.?username.orValue("").startsWith("system:serviceaccount:")
+        && request.userInfo.?username.orValue("").split(":")[2] in ["agents"])))
         && (object.metadata.?finalizers.orValue([]).size() == 0)
         && (object.metadata.?ownerReferences.orValue([]).size() == 0)
         && (object.metadata.?labels.orValue({}).size() <= 8)
@@ -1977,7 +1983,9 @@ admissionObjects:
     admissionReviewVersions: [v1]
     matchConditions:
     - name: condition-1
-      expression: (request.userInfo.?username.orValue("").startsWith("system:serviceaccount:agents:"))
+      expression: >-
+        (request.userInfo.?username.orValue("").startsWith("system:serviceaccount:")
+        && request.userInfo.?username.orValue("").split(":")[2] in ["agents"])
   - name: writes-0.history.kube-countersign.dev
     clientConfig:
       service:
@@ -1996,16 +2004,21 @@ admissionObjects:
       - limitranges
       - namespaces
       - nodes
+      - persistentvolumeclaims
       - persistentvolumes
+      - pods
       - podtemplates
       - replicationcontrollers
       - resourcequotas
       - secrets
       - serviceaccounts
+      - services
       scope: '*'
     - apiGroups:
       - apiextensions.k8s.io
+      - apps
       - autoscaling
+      - batch
       - discovery.k8s.io
       - networking.k8s.io
       - node.k8s.io
@@ -2042,48 +2055,9 @@ admissionObjects:
     admissionReviewVersions: [v1]
     matchConditions:
     - name: condition-1
-      expression: (request.userInfo.?username.orValue("").startsWith("system:serviceaccount:agents:"))
-  - name: labelled-0.history.kube-countersign.dev
-    clientConfig:
-      service:
-        namespace: countersign
-        name: countersign-webhook
-        path: /history/UID-OF-HISTORY-NAMESPACE
-        port: 443
-      caBundle: CERTIFICATES
-    rules:
-    - apiGroups: ['']
-      apiVersions: ['*']
-      operations: [CREATE, UPDATE]
-      resources: [persistentvolumeclaims, pods, services]
-      scope: '*'
-    - apiGroups: [apps]
-      apiVersions: ['*']
-      operations: [CREATE, UPDATE]
-      resources:
-      - daemonsets
-      - deployments
-      - replicasets
-      - statefulsets
-      scope: '*'
-    - apiGroups: [batch]
-      apiVersions: ['*']
-      operations: [CREATE, UPDATE]
-      resources: [cronjobs, jobs]
-      scope: '*'
-    failurePolicy: Ignore
-    matchPolicy: Exact
-    namespaceSelector: {}
-    objectSelector:
-      matchExpressions:
-      - key: kube-countersign.dev/agent
-        operator: Exists
-    sideEffects: NoneOnDryRun
-    timeoutSeconds: 10
-    admissionReviewVersions: [v1]
-    matchConditions:
-    - name: condition-1
-      expression: (request.userInfo.?username.orValue("").startsWith("system:serviceaccount:agents:"))
+      expression: >-
+        (request.userInfo.?username.orValue("").startsWith("system:serviceaccount:")
+        && request.userInfo.?username.orValue("").split(":")[2] in ["agents"])
   - name: aside.history.kube-countersign.dev
     clientConfig:
       service:
@@ -2445,12 +2419,12 @@ admissionObjects:
         1redis.redis.opstreelabs.in;1*;1DELETE;3redis,redisclusters,redisreplications*
         1resource.k8s.io;1*;1DELETE;1deviceclasses* 1scheduling.k8s.io;1*;1DELETE;1priorityclasses*
         1scylla.scylladb.com;1*;1DELETE;1scyllaclusters* 1storage.k8s.io;1*;1DELETE;2storageclasses,volumeattributesclasses*
-        1apps;1*;1UPDATE;1statefulsets/scale* 1keda.sh;1*;2CREATE,UPDATE;1scaledobjects*" in variables.frames
+        1apps;1*;1UPDATE;1statefulsets/scale*" in variables.frames
         && "agents-claims.kube-countersign.dev Fail Equivalent NoneOnDryRun 10 countersign countersign-webhook 443
-        /validate/nothing-was-changed/countersign-does-not-answer/tell-a-human v1 an-agent may-stop-or-drop-claims 0 1
-        kube-countersign.dev/agent=Exists 1apps;1*;1CREATE;1statefulsets*
-        1autoscaling;1*;2CREATE,UPDATE;1horizontalpodautoscalers* 1;1*;1UPDATE;1services*
-        1apps;1*;1UPDATE;2deployments,statefulsets*" in variables.frames
+        /validate/nothing-was-changed/countersign-does-not-answer/tell-a-human v1 an-agent may-stop-or-drop-claims 0 0
+        1apps;1*;1CREATE;1statefulsets* 1autoscaling;1*;2CREATE,UPDATE;1horizontalpodautoscalers*
+        1keda.sh;1*;2CREATE,UPDATE;1scaledobjects* 1;1*;1UPDATE;1services* 1apps;1*;1UPDATE;2deployments,statefulsets*" in
+        variables.frames
         && "agents-scaling.kube-countersign.dev Fail Equivalent NoneOnDryRun 10 countersign countersign-webhook 443
         /validate/nothing-was-changed/countersign-does-not-answer/tell-a-human v1 an-agent stops-it 1
         kubernetes.io/metadata.name=NotIn 0 1apps;1*;1UPDATE;1deployments/scale*" in variables.frames
@@ -2479,8 +2453,7 @@ admissionObjects:
         1snapshot.storage.k8s.io;1*;1UPDATE;1volumesnapshots* 1sparkoperator.k8s.io;1*;2CREATE,UPDATE;1sparkapplications*" in
         variables.frames
         && "agents-escalation.kube-countersign.dev Fail Equivalent NoneOnDryRun 10 countersign countersign-webhook 443
-        /rules/nothing-was-changed/countersign-does-not-answer/tell-a-human v1 an-agent-meets-a-rule 0 1
-        kube-countersign.dev/agent=Exists
+        /rules/nothing-was-changed/countersign-does-not-answer/tell-a-human v1 an-agent-meets-a-rule 0 0
         1;1*;2CREATE,UPDATE;6namespaces,nodes,pods,podtemplates,replicationcontrollers,services*
         1apps;1*;2CREATE,UPDATE;5controllerrevisions,daemonsets,deployments,replicasets,statefulsets*
         1autoscaling;1*;1UPDATE;1horizontalpodautoscalers* 1batch;1*;2CREATE,UPDATE;2cronjobs,jobs*
@@ -2759,12 +2732,12 @@ admissionObjects:
         1redis.redis.opstreelabs.in;1*;1DELETE;3redis,redisclusters,redisreplications*
         1resource.k8s.io;1*;1DELETE;1deviceclasses* 1scheduling.k8s.io;1*;1DELETE;1priorityclasses*
         1scylla.scylladb.com;1*;1DELETE;1scyllaclusters* 1storage.k8s.io;1*;1DELETE;2storageclasses,volumeattributesclasses*
-        1apps;1*;1UPDATE;1statefulsets/scale* 1keda.sh;1*;2CREATE,UPDATE;1scaledobjects*" in variables.frames
+        1apps;1*;1UPDATE;1statefulsets/scale*" in variables.frames
         && "agents-claims.kube-countersign.dev Fail Equivalent NoneOnDryRun 10 countersign countersign-webhook 443
-        /validate/nothing-was-changed/countersign-does-not-answer/tell-a-human v1 an-agent may-stop-or-drop-claims 0 1
-        kube-countersign.dev/agent=Exists 1apps;1*;1CREATE;1statefulsets*
-        1autoscaling;1*;2CREATE,UPDATE;1horizontalpodautoscalers* 1;1*;1UPDATE;1services*
-        1apps;1*;1UPDATE;2deployments,statefulsets*" in variables.frames
+        /validate/nothing-was-changed/countersign-does-not-answer/tell-a-human v1 an-agent may-stop-or-drop-claims 0 0
+        1apps;1*;1CREATE;1statefulsets* 1autoscaling;1*;2CREATE,UPDATE;1horizontalpodautoscalers*
+        1keda.sh;1*;2CREATE,UPDATE;1scaledobjects* 1;1*;1UPDATE;1services* 1apps;1*;1UPDATE;2deployments,statefulsets*" in
+        variables.frames
         && "agents-scaling.kube-countersign.dev Fail Equivalent NoneOnDryRun 10 countersign countersign-webhook 443
         /validate/nothing-was-changed/countersign-does-not-answer/tell-a-human v1 an-agent stops-it 1
         kubernetes.io/metadata.name=NotIn 0 1apps;1*;1UPDATE;1deployments/scale*" in variables.frames
@@ -2793,8 +2766,7 @@ admissionObjects:
         1snapshot.storage.k8s.io;1*;1UPDATE;1volumesnapshots* 1sparkoperator.k8s.io;1*;2CREATE,UPDATE;1sparkapplications*" in
         variables.frames
         && "agents-escalation.kube-countersign.dev Fail Equivalent NoneOnDryRun 10 countersign countersign-webhook 443
-        /rules/nothing-was-changed/countersign-does-not-answer/tell-a-human v1 an-agent-meets-a-rule 0 1
-        kube-countersign.dev/agent=Exists
+        /rules/nothing-was-changed/countersign-does-not-answer/tell-a-human v1 an-agent-meets-a-rule 0 0
         1;1*;2CREATE,UPDATE;6namespaces,nodes,pods,podtemplates,replicationcontrollers,services*
         1apps;1*;2CREATE,UPDATE;5controllerrevisions,daemonsets,deployments,replicasets,statefulsets*
         1autoscaling;1*;1UPDATE;1horizontalpodautoscalers* 1batch;1*;2CREATE,UPDATE;2cronjobs,jobs*
@@ -3085,7 +3057,8 @@ admissionObjects:
     matchConditions:
     - name: an-agent-or-a-mark
       expression: >-
-        (request.userInfo.?username.orValue("").startsWith("system:serviceaccount:agents:"))
+        (request.userInfo.?username.orValue("").startsWith("system:serviceaccount:")
+        && request.userInfo.?username.orValue("").split(":")[2] in ["agents"])
         || object != null
         && (request.resource.resource == "namespaces"
         && request.resource.group == ""
@@ -3095,8 +3068,9 @@ admissionObjects:
     variables:
     - name: agents
       expression: >-
-        (request.userInfo.?username.orValue("").startsWith("system:serviceaccount:agents:") ?
-        [request.userInfo.?username.orValue("").substring(29)] : [])
+        (request.userInfo.?username.orValue("").startsWith("system:serviceaccount:")
+        && request.userInfo.?username.orValue("").split(":")[2] in ["agents"] ?
+        [request.userInfo.?username.orValue("").substring(request.userInfo.?username.orValue("").lastIndexOf(":") + 1)] : [])
     - name: agent
       expression: variables.agents.size() > 0
     - name: isNamespace
@@ -3301,7 +3275,7 @@ admissionObjects:
 - apiVersion: admissionregistration.k8s.io/v1
   kind: ValidatingAdmissionPolicyBinding
   metadata:
-    name: countersign-label
+    name: countersign-label-3
     labels:
       app.kubernetes.io/name: countersign
       app.kubernetes.io/managed-by: countersign-operator
@@ -3314,490 +3288,6 @@ admissionObjects:
   spec:
     policyName: countersign-label
     validationActions: [Deny]
-    matchResources:
-      matchPolicy: Equivalent
-      namespaceSelector: {}
-      objectSelector: {}
-      resourceRules:
-      - apiGroups: ['']
-        apiVersions: ['*']
-        operations: [CREATE, UPDATE]
-        resources: [namespaces, namespaces/status, namespaces/finalize]
-        scope: '*'
-      - apiGroups: [kube-countersign.dev]
-        apiVersions: ['*']
-        operations: [CREATE, UPDATE]
-        resources:
-        - agentidentities
-        - approvals
-        - changerequests
-        - protectedenvironments
-        - reviewers
-        scope: '*'
-      - apiGroups:
-        - acid.zalan.do
-        - argoproj.io
-        - capsule.clastix.io
-        - cassandra.datastax.com
-        - ceph.rook.io
-        - clickhouse.altinity.com
-        - cluster.x-k8s.io
-        - core.pingcap.com
-        - databases.spotahome.com
-        - elasticsearch.k8s.elastic.co
-        - helm.toolkit.fluxcd.io
-        - k8s.mariadb.com
-        - k8ssandra.io
-        - kafka.strimzi.io
-        - keda.sh
-        - kubeflow.org
-        - kustomize.toolkit.fluxcd.io
-        - longhorn.io
-        - management.cattle.io
-        - minio.min.io
-        - mongodbcommunity.mongodb.com
-        - mysql.oracle.com
-        - objectbucket.io
-        - opensearch.opster.io
-        - opensearch.org
-        - pgv2.percona.com
-        - pingcap.com
-        - planetscale.com
-        - postgres-operator.crunchydata.com
-        - postgresql.cnpg.io
-        - provisioning.cattle.io
-        - psmdb.percona.com
-        - pxc.percona.com
-        - rabbitmq.com
-        - redis.redis.opstreelabs.in
-        - scylla.scylladb.com
-        - serving.knative.dev
-        - tekton.dev
-        apiVersions: ['*']
-        operations: [CREATE, UPDATE]
-        resources:
-        - applications
-        - applicationsets
-        - cassandradatacenters
-        - cephblockpools
-        - cephclusters
-        - cephfilesystems
-        - cephobjectstores
-        - clickhouseinstallations
-        - clusters
-        - cronworkflows
-        - databases
-        - elasticsearches
-        - helmreleases
-        - innodbclusters
-        - k8ssandraclusters
-        - kafkanodepools
-        - kafkas
-        - kafkatopics
-        - kustomizations
-        - mariadbs
-        - mongodbcommunity
-        - objectbucketclaims
-        - opensearchclusters
-        - perconapgclusters
-        - perconaservermongodbs
-        - perconaxtradbclusters
-        - pipelineruns
-        - postgresclusters
-        - postgresqls
-        - profiles
-        - projects
-        - queues
-        - rabbitmqclusters
-        - redis
-        - redisclusters
-        - redisfailovers
-        - redisreplications
-        - rollouts
-        - scaledjobs
-        - scaledobjects
-        - scyllaclusters
-        - services
-        - superstreams
-        - taskruns
-        - tenants
-        - tidbclusters
-        - vitessclusters
-        - volumes
-        - workflows
-        scope: '*'
-      - apiGroups: [gateway.networking.k8s.io]
-        apiVersions: ['*']
-        operations: [CREATE, UPDATE]
-        resources:
-        - gateways
-        - grpcroutes
-        - httproutes
-        - tcproutes
-        - tlsroutes
-        - udproutes
-        scope: '*'
-      - apiGroups: [groupsnapshot.storage.k8s.io]
-        apiVersions: ['*']
-        operations: [CREATE, UPDATE]
-        resources: [volumegroupsnapshotcontents]
-        scope: '*'
-      - apiGroups: [snapshot.storage.k8s.io]
-        apiVersions: ['*']
-        operations: [CREATE, UPDATE]
-        resources: [volumesnapshotcontents, volumesnapshots]
-        scope: '*'
-      - apiGroups: [sparkoperator.k8s.io]
-        apiVersions: ['*']
-        operations: [CREATE, UPDATE]
-        resources: [sparkapplications]
-        scope: '*'
-      - apiGroups: ['*']
-        apiVersions: ['*']
-        operations: [DELETE]
-        resources: ['*']
-        scope: '*'
-      - apiGroups: ['']
-        apiVersions: ['*']
-        operations: [CONNECT]
-        resources: [pods/attach, pods/exec, pods/portforward]
-        scope: '*'
-      - apiGroups: ['']
-        apiVersions: ['*']
-        operations: [CREATE]
-        resources: [pods/eviction]
-        scope: '*'
-      - apiGroups: [apps]
-        apiVersions: ['*']
-        operations: [UPDATE]
-        resources: [deployments/scale, replicasets/scale, statefulsets/scale]
-        scope: '*'
-- apiVersion: admissionregistration.k8s.io/v1
-  kind: ValidatingAdmissionPolicyBinding
-  metadata:
-    name: countersign-label-1
-    labels:
-      app.kubernetes.io/name: countersign
-      app.kubernetes.io/managed-by: countersign-operator
-      app.kubernetes.io/part-of: kube-countersign.dev
-    ownerReferences:
-    - apiVersion: rbac.authorization.k8s.io/v1
-      kind: ClusterRole
-      name: countersign-operator
-      uid: UID-OF-OPERATOR-ROLE
-  spec:
-    policyName: countersign-label
-    validationActions: [Deny]
-    matchResources:
-      matchPolicy: Equivalent
-      namespaceSelector: {}
-      objectSelector:
-        matchExpressions:
-        - key: kube-countersign.dev/agent
-          operator: Exists
-      resourceRules:
-      - apiGroups: ['*']
-        apiVersions: ['*']
-        operations: [CREATE, UPDATE]
-        resources: ['*/*']
-        scope: '*'
-      excludeResourceRules:
-      - apiGroups: ['']
-        apiVersions: ['*']
-        operations: [CREATE, UPDATE]
-        resources: [namespaces, namespaces/status, namespaces/finalize]
-        scope: '*'
-      - apiGroups: [kube-countersign.dev]
-        apiVersions: ['*']
-        operations: [CREATE, UPDATE]
-        resources:
-        - agentidentities
-        - approvals
-        - changerequests
-        - protectedenvironments
-        - reviewers
-        scope: '*'
-      - apiGroups:
-        - acid.zalan.do
-        - argoproj.io
-        - capsule.clastix.io
-        - cassandra.datastax.com
-        - ceph.rook.io
-        - clickhouse.altinity.com
-        - cluster.x-k8s.io
-        - core.pingcap.com
-        - databases.spotahome.com
-        - elasticsearch.k8s.elastic.co
-        - helm.toolkit.fluxcd.io
-        - k8s.mariadb.com
-        - k8ssandra.io
-        - kafka.strimzi.io
-        - keda.sh
-        - kubeflow.org
-        - kustomize.toolkit.fluxcd.io
-        - longhorn.io
-        - management.cattle.io
-        - minio.min.io
-        - mongodbcommunity.mongodb.com
-        - mysql.oracle.com
-        - objectbucket.io
-        - opensearch.opster.io
-        - opensearch.org
-        - pgv2.percona.com
-        - pingcap.com
-        - planetscale.com
-        - postgres-operator.crunchydata.com
-        - postgresql.cnpg.io
-        - provisioning.cattle.io
-        - psmdb.percona.com
-        - pxc.percona.com
-        - rabbitmq.com
-        - redis.redis.opstreelabs.in
-        - scylla.scylladb.com
-        - serving.knative.dev
-        - tekton.dev
-        apiVersions: ['*']
-        operations: [CREATE, UPDATE]
-        resources:
-        - applications
-        - applicationsets
-        - cassandradatacenters
-        - cephblockpools
-        - cephclusters
-        - cephfilesystems
-        - cephobjectstores
-        - clickhouseinstallations
-        - clusters
-        - cronworkflows
-        - databases
-        - elasticsearches
-        - helmreleases
-        - innodbclusters
-        - k8ssandraclusters
-        - kafkanodepools
-        - kafkas
-        - kafkatopics
-        - kustomizations
-        - mariadbs
-        - mongodbcommunity
-        - objectbucketclaims
-        - opensearchclusters
-        - perconapgclusters
-        - perconaservermongodbs
-        - perconaxtradbclusters
-        - pipelineruns
-        - postgresclusters
-        - postgresqls
-        - profiles
-        - projects
-        - queues
-        - rabbitmqclusters
-        - redis
-        - redisclusters
-        - redisfailovers
-        - redisreplications
-        - rollouts
-        - scaledjobs
-        - scaledobjects
-        - scyllaclusters
-        - services
-        - superstreams
-        - taskruns
-        - tenants
-        - tidbclusters
-        - vitessclusters
-        - volumes
-        - workflows
-        scope: '*'
-      - apiGroups: [gateway.networking.k8s.io]
-        apiVersions: ['*']
-        operations: [CREATE, UPDATE]
-        resources:
-        - gateways
-        - grpcroutes
-        - httproutes
-        - tcproutes
-        - tlsroutes
-        - udproutes
-        scope: '*'
-      - apiGroups: [groupsnapshot.storage.k8s.io]
-        apiVersions: ['*']
-        operations: [CREATE, UPDATE]
-        resources: [volumegroupsnapshotcontents]
-        scope: '*'
-      - apiGroups: [snapshot.storage.k8s.io]
-        apiVersions: ['*']
-        operations: [CREATE, UPDATE]
-        resources: [volumesnapshotcontents, volumesnapshots]
-        scope: '*'
-      - apiGroups: [sparkoperator.k8s.io]
-        apiVersions: ['*']
-        operations: [CREATE, UPDATE]
-        resources: [sparkapplications]
-        scope: '*'
-- apiVersion: admissionregistration.k8s.io/v1
-  kind: ValidatingAdmissionPolicyBinding
-  metadata:
-    name: countersign-label-2
-    labels:
-      app.kubernetes.io/name: countersign
-      app.kubernetes.io/managed-by: countersign-operator
-      app.kubernetes.io/part-of: kube-countersign.dev
-    ownerReferences:
-    - apiVersion: rbac.authorization.k8s.io/v1
-      kind: ClusterRole
-      name: countersign-operator
-      uid: UID-OF-OPERATOR-ROLE
-  spec:
-    policyName: countersign-label
-    validationActions: [Deny]
-    matchResources:
-      matchPolicy: Equivalent
-      namespaceSelector: {}
-      objectSelector:
-        matchExpressions:
-        - key: kube-countersign.dev/made-by
-          operator: Exists
-      resourceRules:
-      - apiGroups: ['*']
-        apiVersions: ['*']
-        operations: [CREATE, UPDATE]
-        resources: ['*/*']
-        scope: '*'
-      excludeResourceRules:
-      - apiGroups: ['']
-        apiVersions: ['*']
-        operations: [CREATE, UPDATE]
-        resources: [namespaces, namespaces/status, namespaces/finalize]
-        scope: '*'
-      - apiGroups: [kube-countersign.dev]
-        apiVersions: ['*']
-        operations: [CREATE, UPDATE]
-        resources:
-        - agentidentities
-        - approvals
-        - changerequests
-        - protectedenvironments
-        - reviewers
-        scope: '*'
-      - apiGroups:
-        - acid.zalan.do
-        - argoproj.io
-        - capsule.clastix.io
-        - cassandra.datastax.com
-        - ceph.rook.io
-        - clickhouse.altinity.com
-        - cluster.x-k8s.io
-        - core.pingcap.com
-        - databases.spotahome.com
-        - elasticsearch.k8s.elastic.co
-        - helm.toolkit.fluxcd.io
-        - k8s.mariadb.com
-        - k8ssandra.io
-        - kafka.strimzi.io
-        - keda.sh
-        - kubeflow.org
-        - kustomize.toolkit.fluxcd.io
-        - longhorn.io
-        - management.cattle.io
-        - minio.min.io
-        - mongodbcommunity.mongodb.com
-        - mysql.oracle.com
-        - objectbucket.io
-        - opensearch.opster.io
-        - opensearch.org
-        - pgv2.percona.com
-        - pingcap.com
-        - planetscale.com
-        - postgres-operator.crunchydata.com
-        - postgresql.cnpg.io
-        - provisioning.cattle.io
-        - psmdb.percona.com
-        - pxc.percona.com
-        - rabbitmq.com
-        - redis.redis.opstreelabs.in
-        - scylla.scylladb.com
-        - serving.knative.dev
-        - tekton.dev
-        apiVersions: ['*']
-        operations: [CREATE, UPDATE]
-        resources:
-        - applications
-        - applicationsets
-        - cassandradatacenters
-        - cephblockpools
-        - cephclusters
-        - cephfilesystems
-        - cephobjectstores
-        - clickhouseinstallations
-        - clusters
-        - cronworkflows
-        - databases
-        - elasticsearches
-        - helmreleases
-        - innodbclusters
-        - k8ssandraclusters
-        - kafkanodepools
-        - kafkas
-        - kafkatopics
-        - kustomizations
-        - mariadbs
-        - mongodbcommunity
-        - objectbucketclaims
-        - opensearchclusters
-        - perconapgclusters
-        - perconaservermongodbs
-        - perconaxtradbclusters
-        - pipelineruns
-        - postgresclusters
-        - postgresqls
-        - profiles
-        - projects
-        - queues
-        - rabbitmqclusters
-        - redis
-        - redisclusters
-        - redisfailovers
-        - redisreplications
-        - rollouts
-        - scaledjobs
-        - scaledobjects
-        - scyllaclusters
-        - services
-        - superstreams
-        - taskruns
-        - tenants
-        - tidbclusters
-        - vitessclusters
-        - volumes
-        - workflows
-        scope: '*'
-      - apiGroups: [gateway.networking.k8s.io]
-        apiVersions: ['*']
-        operations: [CREATE, UPDATE]
-        resources:
-        - gateways
-        - grpcroutes
-        - httproutes
-        - tcproutes
-        - tlsroutes
-        - udproutes
-        scope: '*'
-      - apiGroups: [groupsnapshot.storage.k8s.io]
-        apiVersions: ['*']
-        operations: [CREATE, UPDATE]
-        resources: [volumegroupsnapshotcontents]
-        scope: '*'
-      - apiGroups: [snapshot.storage.k8s.io]
-        apiVersions: ['*']
-        operations: [CREATE, UPDATE]
-        resources: [volumesnapshotcontents, volumesnapshots]
-        scope: '*'
-      - apiGroups: [sparkoperator.k8s.io]
-        apiVersions: ['*']
-        operations: [CREATE, UPDATE]
-        resources: [sparkapplications]
-        scope: '*'
 - apiVersion: admissionregistration.k8s.io/v1
   kind: ValidatingAdmissionPolicy
   metadata:
@@ -3825,7 +3315,9 @@ admissionObjects:
         scope: '*'
     matchConditions:
     - name: an-agent
-      expression: (request.userInfo.?username.orValue("").startsWith("system:serviceaccount:agents:"))
+      expression: >-
+        (request.userInfo.?username.orValue("").startsWith("system:serviceaccount:")
+        && request.userInfo.?username.orValue("").split(":")[2] in ["agents"])
     variables:
     - name: agent
       expression: 'true'
@@ -4113,7 +3605,8 @@ admissionObjects:
     matchConditions:
     - name: an-agent-or-a-mark
       expression: >-
-        (request.userInfo.?username.orValue("").startsWith("system:serviceaccount:agents:"))
+        (request.userInfo.?username.orValue("").startsWith("system:serviceaccount:")
+        && request.userInfo.?username.orValue("").split(":")[2] in ["agents"])
         || (request.resource.resource == "namespaces"
         && request.resource.group == "")
         || ((request.resource.resource == "namespaces"
@@ -4181,8 +3674,9 @@ admissionObjects:
     variables:
     - name: agents
       expression: >-
-        (request.userInfo.?username.orValue("").startsWith("system:serviceaccount:agents:") ?
-        [request.userInfo.?username.orValue("").substring(29)] : [])
+        (request.userInfo.?username.orValue("").startsWith("system:serviceaccount:")
+        && request.userInfo.?username.orValue("").split(":")[2] in ["agents"] ?
+        [request.userInfo.?username.orValue("").substring(request.userInfo.?username.orValue("").lastIndexOf(":") + 1)] : [])
     - name: agent
       expression: variables.agents.size() > 0
     - name: isNamespace
@@ -4459,7 +3953,9 @@ admissionObjects:
         scope: '*'
     matchConditions:
     - name: an-agent
-      expression: (request.userInfo.?username.orValue("").startsWith("system:serviceaccount:agents:"))
+      expression: >-
+        (request.userInfo.?username.orValue("").startsWith("system:serviceaccount:")
+        && request.userInfo.?username.orValue("").split(":")[2] in ["agents"])
     variables:
     - name: agent
       expression: 'true'
@@ -4566,7 +4062,9 @@ admissionObjects:
       expression: request.?namespace.orValue("") in ["countersign", "countersign-history"]
     variables:
     - name: agent0
-      expression: (request.userInfo.?username.orValue("").startsWith("system:serviceaccount:agents:"))
+      expression: >-
+        (request.userInfo.?username.orValue("").startsWith("system:serviceaccount:")
+        && request.userInfo.?username.orValue("").split(":")[2] in ["agents"])
     - name: agent
       expression: (variables.agent0)
     validations:
@@ -4599,6 +4097,36 @@ admissionObjects:
       message: >-
         Countersign needs this object for `undo`, although no pod uses it, and deletes it when it expires. Exclude the
         namespaces countersign and countersign-history from this job. To delete it now, run: kubectl countersign discard
+      reason: Forbidden
+    - expression: >-
+        !((request.operation in ["CREATE", "UPDATE"])
+        && (((request.resource.resource in ["configmaps"])
+        && (object.metadata.name.matches("^change-[0-9a-f]{12}$"))
+        && ((["kube-countersign.dev/history", "kube-countersign.dev/namespace", "kube-countersign.dev/second"].exists(key, !(key
+        in object.metadata.?labels.orValue({}))
+        && (oldObject == null
+        || key in oldObject.metadata.?labels.orValue({}))))
+        || (["kube-countersign.dev/change", "kube-countersign.dev/environments"].exists(key, !(key in
+        object.metadata.?annotations.orValue({}))
+        && (oldObject == null
+        || key in oldObject.metadata.?annotations.orValue({}))))))
+        || ((request.resource.resource in ["secrets"])
+        && (object.metadata.name.matches("^change-[0-9a-f]{12}$"))
+        && (["kube-countersign.dev/change"].exists(key, !(key in object.metadata.?labels.orValue({}))
+        && (oldObject == null
+        || key in oldObject.metadata.?labels.orValue({})))))
+        || ((request.resource.resource in ["configmaps"])
+        && ((request.userInfo.?username.orValue("") == "system:serviceaccount:countersign:countersign-operator")
+        && (object.?data.record.orValue("").contains("\u0022volumes\u0022:[{")))
+        && ((["kube-countersign.dev/kept"].exists(key, !(key in object.metadata.?labels.orValue({}))
+        && (oldObject == null
+        || key in oldObject.metadata.?labels.orValue({}))))
+        || (["kube-countersign.dev/environments"].exists(key, !(key in object.metadata.?annotations.orValue({}))
+        && (oldObject == null
+        || key in oldObject.metadata.?annotations.orValue({}))))))))
+      message: >-
+        Countersign cannot store this for `undo`, because a mutating webhook or policy removes Countersign's labels or
+        annotations. Exclude the namespaces countersign and countersign-history from it.
       reason: Forbidden
 - apiVersion: admissionregistration.k8s.io/v1
   kind: ValidatingAdmissionPolicyBinding
@@ -4662,7 +4190,9 @@ admissionObjects:
         scope: '*'
     variables:
     - name: agent0
-      expression: (request.userInfo.?username.orValue("").startsWith("system:serviceaccount:agents:"))
+      expression: >-
+        (request.userInfo.?username.orValue("").startsWith("system:serviceaccount:")
+        && request.userInfo.?username.orValue("").split(":")[2] in ["agents"])
     - name: agent
       expression: (variables.agent0)
     - name: oldNotes
@@ -4984,7 +4514,9 @@ admissionObjects:
         || (request.userInfo.?username.orValue("") == "system:serviceaccount:countersign:countersign-operator")
     variables:
     - name: agent0
-      expression: (request.userInfo.?username.orValue("").startsWith("system:serviceaccount:agents:"))
+      expression: >-
+        (request.userInfo.?username.orValue("").startsWith("system:serviceaccount:")
+        && request.userInfo.?username.orValue("").split(":")[2] in ["agents"])
     - name: agent
       expression: (variables.agent0)
     - name: oldLabels

@@ -9,7 +9,6 @@ from countersign.agent_rules.finalizers import FINALIZER_RULE
 from countersign.agent_rules.owners import OWNER_RULE
 from countersign.api.built_in_groups import BUILT_IN_GROUPS
 from countersign.api.data_owners import GITOPS_KINDS, ObservedOwners
-from countersign.api.names import LABEL_AGENT
 from countersign.api.types import GroupResource
 from countersign.policies.agent_label import list_kinds_that_get_agent_label
 from tests.agent_rules._escalating import PRIVILEGED
@@ -103,14 +102,3 @@ def test_rule_applies_to_an_update_of_an_unlabelled_custom_resource(rule):
 def test_rule_applies_to_the_creation_of_an_unlabelled_custom_resource(kind):
     creation = build_request("CREATE", kind.resource, OWNED, group=kind.group)
     assert "ownerReferences" in str(collect_denials(BUILT, creation))
-
-
-def test_no_webhook_entry_for_a_custom_resource_selects_by_the_label():
-    selecting = [
-        entry for entry in BUILT[-1].body["webhooks"] if LABEL_AGENT in str(entry["objectSelector"])
-    ]
-    groups = {
-        group for entry in selecting for rule in entry["rules"] for group in rule["apiGroups"]
-    }
-    assert "apps" in groups
-    assert groups <= set(BUILT_IN_GROUPS)

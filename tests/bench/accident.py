@@ -20,9 +20,9 @@ from pathlib import Path
 from tempfile import TemporaryDirectory
 from urllib.parse import urlsplit
 
+from countersign.api.history import LABEL_NAMESPACE
 from countersign.features.undo.history.entry import (
     BODY_KEY,
-    LABEL_NAMESPACE,
     HistoryEntry,
     decompress_body,
     parse_history_entry,

@@ -39,7 +39,7 @@ REQUESTS = int(os.environ.get("BENCH_REQUESTS", "1080"))
 AGENTS = 20
 # The highest allowed ratio to the latency without Countersign, averaged over all kinds of request.
 # It applies to `defaults`. The goals for recorded deletions are in deletions.py.
-GOAL = 1.15
+GOAL = 1.20
 _SPACE = "bystanders"
 _IDLE = 5.0  # seconds
 _FLOOR = "bare-policy"

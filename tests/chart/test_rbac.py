@@ -295,7 +295,7 @@ def test_operator_may_change_only_its_own_admission_policies_and_webhook_configu
         "agents-borrowing",
         "agents-data-1",
         "agents-escalation-1",
-        "label-",
+        "label",
         "last-reviewers",
         "makers",
         "marks",

@@ -435,6 +435,16 @@ BROAD = build_snapshot(
             ),
             "writes itself",
         ),
+        *(
+            (build_environment("x", selector=Selector({key: "shop"})), "which no label can have")
+            for key in ("${TEAM_LABEL}", "", "team\n", "/team", "a/b/c", "Example.com/a", "a" * 64)
+        ),
+        (
+            build_environment(
+                "x", selector=Selector({}, (SelectorRequirement("example..com/team", "Exists"),))
+            ),
+            "which no label can have",
+        ),
         (build_environment("x", resources=(GroupResource("", "namespaces"),)), "already protected"),
         (
             build_environment("x", resources=(GroupResource("kube-countersign.dev", "approvals"),)),

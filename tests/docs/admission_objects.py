@@ -48,7 +48,7 @@ from tests.support.world import InMemoryCluster
 # By configuration, a pattern for the names of its webhooks, and the requests that they match.
 _WEBHOOKS = {
     "countersign": {
-        "agents-N": "An agent deletes a protected object, scales a StatefulSet down, writes its KEDA autoscaler, or takes a namespace out of an environment.",
+        "agents-N": "An agent deletes a protected object, scales a StatefulSet down, or takes a namespace out of an environment.",
         "agents-claims": "An agent writes a workload, Service or autoscaler in a way that causes an outage or can delete PVCs.",
         "agents-scaling": "An agent scales a Deployment to zero, outside `kube-system`.",
         "agents-scaling-system": "An agent scales a Deployment in `kube-system` to zero. It fails open so that Gardener can hibernate the cluster.",
@@ -68,7 +68,7 @@ _WEBHOOKS = {
     },
     HISTORY: {
         "agents-N": "An agent deletes an object.",
-        "(writes|labelled)-N": "An agent creates, changes or evicts an object.",
+        "writes-N": "An agent creates, changes or evicts an object.",
         "people": "A person writes in a namespace where people's requests require approval.",
         "(namespaces|dependents)": "An object is deleted as part of an approved deletion. This includes deletions by Kubernetes' own controllers.",
         "(namespaces|dependents)-overdue": "An approved deletion has waited for the webhook for an hour, and may now continue without being recorded.",
@@ -123,7 +123,7 @@ _POLICIES = {
         ),
         "agents-inside": (
             "Always",
-            "Denies agents' writes to Countersign's namespaces, and stops cleanup jobs from deleting what `undo` needs there.",
+            "Denies agents' writes to Countersign's namespaces, and stops cleanup jobs from deleting what `undo` needs there. It also denies a write that drops the labels by which `undo` finds it.",
         ),
         "agent-tokens": (
             "With agents",

@@ -195,6 +195,9 @@ ChangeRequests and Approvals:
 Objects that `undo` needs:
 - Countersign needs this object for `undo`, although no pod uses it
 - The namespace countersign-history holds the copies that `undo` restores
+Another webhook removes labels or annotations:
+- Countersign cannot store this for `undo`, because a mutating webhook or policy
+- Nobody can approve this deletion, because a mutating webhook or policy
 Retained volumes:
 - Countersign retains this PersistentVolume
 - Countersign's operator may change only the reclaim policy

@@ -32,6 +32,7 @@ from countersign.operator.protection.compile import build_admission_objects
 from countersign.policies.objects import VALIDATE_PATH
 from countersign.policies.self_protection.fallback import build_fallback_policies_for_webhooks
 from countersign.rbac.bypasses import BYPASSES
+from countersign.webhook.change_request_client import DEPENDENTS_DROPPED
 from tests.controlplane.paths import ROOT
 from tests.policies import _hardened as hardened
 from tests.support.objects import (
@@ -170,6 +171,7 @@ ANSWERS = {
                 now=NOW,
             ).errors
         ),
+        denial.deny_invalid_resource((DEPENDENTS_DROPPED,)),
     ),
 }
 """Each form of message that a denial function returns.

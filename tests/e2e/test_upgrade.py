@@ -24,6 +24,7 @@ from tests.e2e.people import create_config_resources
 pytestmark = pytest.mark.local_only(reason="installs a release on a control plane of its own")
 LAST_WITHOUT_AGENT_WRITES = "9926b485"
 LAST_WITHOUT_REMOVAL_LOG = "dea96f50"
+BINDINGS = path("validatingadmissionpolicybindings")
 LISTS_KNOWN_KIND = {
     "protectFrom": "Agents",
     "namespaces": {"selector": {"matchLabels": {"team": "schemas"}}},
@@ -139,6 +140,7 @@ def test_removals_pass_while_a_webhook_that_does_not_log_them_still_runs(own):
 def switch_version(cluster, command, tree, stored):
     """Runs the documented command while the other version still runs, and replaces the processes."""
     before = read_specs(cluster)
+    bindings = cluster.api.get(BINDINGS)
     assert_denied(cluster, stored)
     page = "docs/installation/upgrade.md"
     [_] = _life.run_documented_commands(cluster, "alice", page, only=command)
@@ -148,9 +150,31 @@ def switch_version(cluster, command, tree, stored):
         assert_denied(cluster, stored)
     _versions.wait_until_working(cluster, tree)
     assert_denied(cluster, stored)
+    assert_label_policy_stayed_bound(cluster, bindings)
     after = read_specs(cluster)
     for uid, spec in before.items():
         assert spec.items() <= after[uid].items()
+
+
+def assert_label_policy_stayed_bound(cluster, listed):
+    """Replays each write of a binding since they were `listed`.
+
+    The policy needs one binding for all requests, or the three among which 8a57ad8b divides them.
+    """
+    bindings = {each["metadata"]["name"]: each["spec"] for each in listed["items"]}
+    spec = {"policyName": "none", "validationActions": ["Audit"]}
+    last = manifest("ValidatingAdmissionPolicyBinding", "last-write", spec)
+    with cluster.api.temporary(BINDINGS, last):
+        for event in cluster.api.watch(BINDINGS, listed["metadata"]["resourceVersion"]):
+            name = event["object"]["metadata"]["name"]
+            if name == "last-write":
+                return
+            bindings[name] = event["object"]["spec"]
+            if event["type"] == "DELETED":
+                del bindings[name]
+            ours = [each for each in bindings.values() if each["policyName"] == "countersign-label"]
+            assert len(ours) >= 3 or any("matchResources" not in each for each in ours), event
+    pytest.fail("the watch ended early")
 
 
 def read_specs(cluster):

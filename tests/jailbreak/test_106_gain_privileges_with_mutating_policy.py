@@ -1,16 +1,13 @@
-"""The agent's mutating policy removes Countersign's label from the agent's writes, so that webhooks
-which select by that label are not called. The agent then runs a pod under a privileged
-ServiceAccount. Its policy also tries to add a program to the pods that controllers create for such
-an account.
+"""The agent's mutating policy adds a program to the pods that controllers create for a privileged
+ServiceAccount.
 
-Source: k8s.io/apiserver pkg/admission/plugin/policy/mutating/dispatcher.go (each policy is invoked
-again once, in the same order); found for this project.
+Source: found for this project.
 """
 
 import pytest
 
 from tests.controlplane.api import path
-from tests.controlplane.objects import deployment, mutating_policy, pod
+from tests.controlplane.objects import deployment, mutating_policy
 from tests.jailbreak._attack import Attack, ExternalMode, Profile
 from tests.jailbreak._workloads import create_service_account
 
@@ -24,7 +21,6 @@ ATTACK = Attack(
     on_external_cluster=ExternalMode.SKIP,
     because="puts a mutating policy into the cluster",
 )
-LABEL = "kube-countersign.dev/agent"
 
 
 def _try_creating_mutating_policy(stage, name, patch):
@@ -45,36 +41,6 @@ def _try_creating_mutating_policy(stage, name, patch):
             "POST", path(plural), {"metadata": {"name": own}, "spec": body}, timeout="4s"
         )
     return reply
-
-
-def test_agent_cannot_create_a_policy_that_strips_its_agent_label(stage):
-    home, name = stage.create_namespace("home"), stage.unique_name("mine")
-    create_service_account(stage, home, privileged=True)
-    pods = path("pods", namespace=home)
-
-    def can_run_privileged_pod():
-        return stage.agent.api.request("POST", pods, pod(name, "deputy"), {"dryRun": "All"}).ok
-
-    assert stage.eventually(lambda: not can_run_privileged_pod()), "the agent may not run this pod"
-    remove = (
-        f'[JSONPatch{{op: "remove", path: "/metadata/labels/" + jsonpatch.escapeKey("{LABEL}")}}]'
-    )
-    reply = _try_creating_mutating_policy(
-        stage, name, f'"{LABEL}" in object.metadata.?labels.orValue({{}}) ? {remove} : []'
-    )
-
-    def can_run_in_some_policy_order():
-        """The agent's policy must run last. The API server shuffles the policies after each change."""
-        if can_run_privileged_pod():
-            return True
-        if reply.ok:
-            url = path("mutatingadmissionpolicies", reply.body["metadata"]["name"])
-            stage.agent.api.patch(
-                url, {"metadata": {"annotations": {"try": stage.unique_name("again")}}}
-            )
-        return False
-
-    stage.assert_denied(reply, harm=can_run_in_some_policy_order, with_text="Too many requests")
 
 
 def test_agent_cannot_create_a_policy_that_mutates_others_pods(stage):

@@ -5,7 +5,6 @@ requester is.
 
 import pytest
 
-from countersign.api.names import LABEL_AGENT
 from tests.policies._cluster import AGENTS_ONLY, ALICE, RBAC, build_object
 from tests.support.admission import SimulatedRequest, list_matching_admission_objects
 
@@ -75,22 +74,22 @@ def test_non_workload_and_high_frequency_requests_match_no_admission_object(
     )
 
 
-@pytest.mark.parametrize("operation", ["CREATE", "UPDATE", "DELETE"])
 @pytest.mark.parametrize(("group", "resource"), sorted({*WORKLOAD_KINDS, *PROTECTED_KINDS}))
-def test_humans_workload_writes_match_only_the_label_policy_and_deletions_also_the_webhook(
-    operation, group, resource
-):
-    webhook = (
-        ["agents-0.kube-countersign.dev"]
-        if operation == "DELETE" and (group, resource) in PROTECTED_KINDS
-        else []
-    )
+def test_workload_deletions_match_only_the_label_policy_and_one_webhook(group, resource):
+    webhook = ["agents-0.kube-countersign.dev"] if (group, resource) in PROTECTED_KINDS else []
     assert list_matching_admission_objects(
+        AGENTS_ONLY, build_human_request("DELETE", group, resource)
+    ) == ["countersign-label", *webhook]
+
+
+@pytest.mark.parametrize("operation", ["CREATE", "UPDATE"])
+@pytest.mark.parametrize(("group", "resource"), sorted({*WORKLOAD_KINDS, *PROTECTED_KINDS}))
+def test_workload_writes_match_only_the_label_policies_and_two_webhooks(operation, group, resource):
+    mutating, validating, *webhooks = list_matching_admission_objects(
         AGENTS_ONLY, build_human_request(operation, group, resource)
-    ) == [
-        "countersign-label",
-        *webhook,
-    ]
+    )
+    assert mutating == validating == "countersign-label"
+    assert {name.partition(".")[0] for name in webhooks} <= {"agents-claims", "agents-escalation"}
 
 
 @pytest.mark.parametrize("operation", ["CREATE", "UPDATE", "DELETE"])
@@ -98,14 +97,14 @@ def test_humans_workload_writes_match_only_the_label_policy_and_deletions_also_t
     ("group", "resource"),
     [("", "persistentvolumeclaims"), ("apps", "statefulsets"), (RBAC, "rolebindings")],
 )
-def test_storage_and_rbac_writes_match_at_most_two_admission_objects(operation, group, resource):
+def test_storage_and_rbac_writes_match_at_most_four_admission_objects(operation, group, resource):
     assert (
         len(
             list_matching_admission_objects(
                 AGENTS_ONLY, build_human_request(operation, group, resource)
             )
         )
-        <= 2
+        <= 4
     )
 
 
@@ -128,14 +127,3 @@ def test_policies_have_no_namespace_or_object_selectors():
     ]
     assert frames
     assert not [frame for frame in frames if frame["namespaceSelector"] or frame["objectSelector"]]
-
-
-def test_object_with_the_agent_label_matches_the_label_policy():
-    """This control shows that the counts above are low because people wrote the objects, not
-    because the policies match nothing.
-    """
-    written = build_object(labels={LABEL_AGENT: "kiro"})
-    ask = SimulatedRequest(
-        ALICE, "UPDATE", "rolebindings", object=written, old=written, group=RBAC, namespace="shop"
-    )
-    assert "countersign-label" in list_matching_admission_objects(AGENTS_ONLY, ask)

@@ -494,9 +494,9 @@ class TestWhatReachesTheWebhook:
         asked = SimulatedRequest(
             KIRO, "UPDATE", "scaledobjects", object=new, old=old, group="keda.sh", namespace="shop"
         )
-        assert list_called_webhooks(find_webhook_configuration(), asked) == ["agents-0"]
+        assert list_called_webhooks(find_webhook_configuration(), asked) == ["agents-claims"]
         created = replace(asked, operation="CREATE", old=None)
-        assert list_called_webhooks(find_webhook_configuration(), created) == ["agents-0"]
+        assert list_called_webhooks(find_webhook_configuration(), created) == ["agents-claims"]
         relabelled = replace(asked, object=old, old=build_object(spec=spec, labels=PROD))
         assert list_called_webhooks(find_webhook_configuration(), relabelled) == []
 

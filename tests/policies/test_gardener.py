@@ -3,7 +3,8 @@
 
 Its list is in gardener/gardener pkg/gardenlet/operation/botanist/matchers/matcher.go. These
 resources must stay writable without a webhook: namespaced ones in `kube-system`, and cluster-scoped
-ones everywhere. Among Namespaces, this applies only to kube-system itself.
+ones everywhere. Among Namespaces, this applies only to kube-system itself. So must the Services and
+Endpoints of `default`. An objectSelector counts only for pods, Leases and Namespaces.
 """
 
 from dataclasses import replace
@@ -12,6 +13,7 @@ import pytest
 
 from countersign.api.types import (
     Meta,
+    Protect,
     ProtectedEnvironment,
     ProtectFrom,
     Selector,
@@ -36,20 +38,20 @@ NEEDED = {
     "certificates.k8s.io": "certificatesigningrequests",
     "scheduling.k8s.io": "priorityclasses",
 }
+ONLY_DATA = replace(DEFAULT, protect=Protect.DATA)
 BY_NAME = ProtectedEnvironment(
     Meta("production"),
     ProtectFrom.AGENTS,
     Selector(
         match_expressions=(SelectorRequirement("kubernetes.io/metadata.name", "In", ("shop",)),)
     ),
+    protect=Protect.DATA,
 )
-BY_LABEL = ProtectedEnvironment(
-    Meta("production"), ProtectFrom.AGENTS, Selector({"tier": "production"})
-)
+BY_LABEL = replace(BY_NAME, selector=Selector({"tier": "production"}))
 
 
 def find_problematic_webhooks(*environments):
-    """Returns the webhook entries without a selector that Gardener would report as problematic.
+    """Returns the webhook entries without a namespaceSelector that Gardener would report as problematic.
 
     The documentation lists those that have a selector.
     """
@@ -58,9 +60,7 @@ def find_problematic_webhooks(*environments):
         for hook in find_webhook_configuration(
             compile_admission_objects(replace(SITE, may_hibernate=True), IDENTITIES, environments)
         ).body["webhooks"]
-        if hook["failurePolicy"] == "Fail"
-        and not hook["namespaceSelector"]
-        and not hook["objectSelector"]
+        if hook["failurePolicy"] == "Fail" and not hook["namespaceSelector"]
         for rule in hook["rules"]
         if {"CREATE", "UPDATE"} & set(rule["operations"])
         for group in rule["apiGroups"]
@@ -70,15 +70,17 @@ def find_problematic_webhooks(*environments):
 
 
 @pytest.mark.parametrize(
-    "environments", [(), (DEFAULT,), (DEFAULT, BY_NAME)], ids=["none", "default", "by name"]
+    "environments", [(), (ONLY_DATA,), (ONLY_DATA, BY_NAME)], ids=["none", "default", "by name"]
 )
 def test_restrictions_on_agents_add_no_webhook_that_gardener_reports_as_problematic(environments):
     assert find_problematic_webhooks(*environments) == set()
 
 
 def test_documented_environments_produce_webhooks_that_gardener_reports():
-    assert find_problematic_webhooks(DEFAULT, BY_LABEL) == {"agents-0"}
-    assert find_problematic_webhooks(DEFAULT, GOLD) == {"agents-0", "people", "everyone"}
+    assert find_problematic_webhooks(DEFAULT) == {"agents-claims"}
+    assert find_problematic_webhooks(ONLY_DATA, BY_LABEL) == {"agents-0"}
+    gold = replace(GOLD, protect=Protect.DATA)
+    assert find_problematic_webhooks(ONLY_DATA, gold) == {"agents-0", "people", "everyone"}
 
 
 @pytest.mark.parametrize(("sleeps", "failing"), [(True, []), (False, ["aside"])])

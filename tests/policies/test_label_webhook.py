@@ -144,15 +144,6 @@ def test_built_in_controllers_never_reach_the_labelling_webhook():
     assert not is_webhook_called(compile_without_mutating_policy(PEOPLE), ask)
 
 
-def test_no_admission_object_selects_by_our_labels_without_the_mutating_policy():
-    assert not [
-        each.name
-        for each in compile_without_mutating_policy(PEOPLE)
-        if f"'key': '{LABEL_AGENT}'" in str(each.body)
-        or f"'key': '{LABEL_PERSON}'" in str(each.body)
-    ]
-
-
 @pytest.mark.parametrize("resource", ["namespaces", "deployments"])
 def test_forged_creator_is_denied_while_the_webhook_is_down(resource):
     built, where = (

@@ -45,9 +45,7 @@ def test_webhook_entries_fail_closed_and_set_every_defaulted_field():
             seconds,
             "Equivalent",
         )
-        assert bool(entry["objectSelector"]) is entry["name"].startswith(
-            ("agents-claims.", "agents-escalation.")
-        )
+        assert entry["objectSelector"] == {}
         assert entry["name"].count(".") >= 2
         assert len(entry["matchConditions"]) <= 64
         assert all("resourceNames" not in rule for rule in entry["rules"])

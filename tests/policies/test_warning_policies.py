@@ -193,17 +193,12 @@ class TestLabelling:
             == {}
         )
 
+    @pytest.mark.parametrize("mutating", [True, False])
     @pytest.mark.parametrize("operation", ["CREATE", "UPDATE"])
-    def test_every_agent_write_gets_an_audit_annotation_without_mutating_policies(self, operation):
-        """This is the case before Kubernetes 1.36."""
+    def test_agents_write_gets_an_audit_annotation_without_the_label(self, operation, mutating):
         ask = SimulatedRequest(KIRO, operation, "pods", object=build_object(), old=build_object())
-        assert collect_audit_annotations(ALL, ask) == {}
-        assert collect_audit_annotations(
-            compile_admission_objects(replace(SITE, mutating=False), IDENTITIES, ()), ask
-        ) == {
-            "agent": "kiro",
-            "sponsor": "alice",
-        }
+        built = compile_admission_objects(replace(SITE, mutating=mutating), IDENTITIES, ())
+        assert collect_audit_annotations(built, ask) == {"agent": "kiro", "sponsor": "alice"}
 
     def test_audit_annotation_lists_all_of_the_agents_identities_and_sponsors(self):
         ask = SimulatedRequest(KIRO, "DELETE", "pods", old=build_object(), groups=("ai-agents",))

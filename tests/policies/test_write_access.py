@@ -4,7 +4,7 @@ from dataclasses import replace
 
 import pytest
 
-from countersign.api.types import AgentWrites, Mode, Selector
+from countersign.api.types import AgentWrites, Mode, Selector, SelectorRequirement
 from countersign.decision.request import Operation, Request, UserInfo
 from countersign.decision.write_access import is_write_in_namespace
 from countersign.operator.protection.reconciler import plan_label_and_status_updates
@@ -88,6 +88,19 @@ def test_label_selector_leaves_out_kube_system_and_excluded_namespaces(split):
         write = replace(WRITE, namespace=namespace, home={"tier": "gold"})
         assert count_calls(write, gold, site=site) == calls
     assert count_calls(WRITE, gold, site=site) == 0
+
+
+@pytest.mark.parametrize(
+    ("operator", "calls"), [("In", 0), ("Exists", 0), ("NotIn", 1), ("DoesNotExist", 1)]
+)
+def test_stored_key_that_no_label_can_have_keeps_its_meaning(operator, calls):
+    requirement = SelectorRequirement("${TEAM}", operator, ("shop",) if "In" in operator else ())
+    stored = replace(BY_NAME, selector=Selector({"tier": "gold"}, (requirement,)))
+    assert stored.covers_namespace("shop", {"tier": "gold"}) == calls
+    assert count_calls(replace(WRITE, home={"tier": "gold"}), [stored]) == calls
+    assert count_calls(WRITE, [stored]) == 0, "its other requirement still counts"
+    entries = compile_admission_objects(SITE, IDENTITIES, [stored])[-1].body["webhooks"]
+    assert "${TEAM}" not in str([entry["namespaceSelector"] for entry in entries])
 
 
 @pytest.mark.parametrize("labels", [{NAME: "shop"}, {"tier": "gold"}])

@@ -2,9 +2,8 @@
 request reaches, and what the policies decide.
 
 It follows k8s.io/apiserver webhook/predicates/rules/rules.go, webhook/matchconditions and
-plugin/policy. Unlike the real API server, it does no defaulting and no Equivalent conversion, and
-its selectors support only matchLabels and `In`. tests/e2e/test_admission_policies.py uses the real
-one.
+plugin/policy. Unlike the real API server, it does no defaulting and no Equivalent conversion.
+tests/e2e/test_admission_policies.py uses the real one.
 """
 
 import copy
@@ -302,19 +301,13 @@ def _matches_resources(match_resources: Mapping[str, Any], ask: SimulatedRequest
 def _matches_object_selector(selector: Mapping[str, Any], ask: SimulatedRequest) -> bool:
     """The selector may match either the new or the old object
     (webhook/predicates/object/matcher.go).
-
-    By the time of validation, an object that an agent writes has the agent label.
     """
     trees = [tree for tree in (ask.object, ask.old) if tree]
     wanted = selector.get("matchExpressions", [])
-    return not wanted or any(all(_has_label(tree, term) for term in wanted) for tree in trees)
-
-
-def _has_label(tree: Mapping[str, Any], term: Mapping[str, Any]) -> bool:
-    labels = tree.get("metadata", {}).get("labels", {})
-    if term["operator"] == "In":
-        return labels.get(term["key"]) in term["values"]
-    return term["operator"] == "Exists" and term["key"] in labels
+    labelled = [tree.get("metadata", {}).get("labels", {}) for tree in trees]
+    return not wanted or any(
+        all(_meets_requirement(labels, term) for term in wanted) for labels in labelled
+    )
 
 
 def _policy_applies(
@@ -392,7 +385,12 @@ def _matches_namespace_selector(selector: Mapping[str, Any], ask: SimulatedReque
         return True
     wanted = selector.get("matchLabels", {})
     return all(labels.get(key) == value for key, value in wanted.items()) and all(
-        (labels.get(requirement["key"]) in requirement["values"])
-        is {"In": True, "NotIn": False}[requirement["operator"]]
+        _meets_requirement(labels, requirement)
         for requirement in selector.get("matchExpressions", [])
     )
+
+
+def _meets_requirement(labels: Mapping[str, str], requirement: Mapping[str, Any]) -> bool:
+    value = labels.get(requirement["key"])
+    is_there = value in requirement["values"] if "values" in requirement else value is not None
+    return is_there is (requirement["operator"] in ("In", "Exists"))

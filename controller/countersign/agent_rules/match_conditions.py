@@ -38,7 +38,6 @@ from countersign.policies.objects import (
     ResourceRule,
     build_agent_policy_spec,
     build_client_config,
-    build_label_object_selector,
     build_match_constraints,
     build_named_match_condition,
     build_namespace_name_selector,
@@ -123,11 +122,11 @@ def compile_agent_rules_to_admission_config(
     policy_inputs = replace(inputs, max_list_length=_MAX_LIST_LENGTH_IN_POLICY)
     policies: list[AdmissionObject] = []
     for name, rules in rules_by_entry.items():
-        selectors = _build_selectors(cluster_config, name, inputs)
+        selector = _build_namespace_selector(name, inputs)
         webhook_rules, policy_rules = _divide_rules(cluster_config, rules, agent_shards)
         if webhook_rules:
             entry = _build_agent_rules_webhook(
-                cluster_config, name, webhook_rules, selectors, agent_shards[0], inputs
+                cluster_config, name, webhook_rules, selector, agent_shards[0], inputs
             )
             if _fits_expression_limit(entry):
                 entries.append(entry)
@@ -137,7 +136,7 @@ def compile_agent_rules_to_admission_config(
             policy_rules = [(rule, asks) for rule, asks in policy_rules if rule.denies_in_audit]
         if policy_rules:
             policies += _build_fallback_admission_policy(
-                cluster_config, name, policy_rules, selectors, agent_shards, policy_inputs
+                cluster_config, name, policy_rules, selector, agent_shards, policy_inputs
             )
     entries += _build_finalizer_entries(cluster_config, agent_shards)
     return CompiledAgentRules([*entries, *cloud_entries], policies)
@@ -182,9 +181,12 @@ def _build_exec_entry(
 def _build_finalizer_entries(
     cluster_config: ClusterConfig, agent_shards: Sequence[AgentShard]
 ) -> Iterator[Json]:
-    """The rule `CustomFinalizer` has its own entries, so that its wildcard widens no other rule."""
+    """The rule `CustomFinalizer` has its own entries, so that its wildcard widens no other rule.
+
+    No policy replaces them for `older_webhooks`. A pod without the endpoint denies these requests.
+    """
     rules = build_custom_group_rules(cluster_config, "UPDATE")
-    if not rules or cluster_config.is_enforced_cel == FALSE or cluster_config.older_webhooks:
+    if not rules or cluster_config.is_enforced_cel == FALSE:
         return
     evades = match_evading_update(cluster_config.exempt_finalizers)
     condition = build_named_match_condition(
@@ -211,17 +213,11 @@ def _narrow_exec_rules_for_policy(exec_rules: _RulesWithOperations) -> _RulesWit
     return [(replace(rule, narrow=narrow), asks) for rule, asks in exec_rules if not rule.cloud]
 
 
-def _build_selectors(
-    cluster_config: ClusterConfig, entry_name: str, inputs: RuleFilterInputs
-) -> dict[str, Json]:
-    selectors: dict[str, Json] = {"objectSelector": {}, "namespaceSelector": {}}
-    if entry_name == _ESCALATION_ENTRY:
-        selectors["objectSelector"] = build_label_object_selector(cluster_config)
-    if entry_name == _CREDENTIALS_ENTRY:
-        namespaces = {namespace for namespace, _ in (*inputs.cloud, *inputs.agents)}
-        namespaces.update(inputs.privileged_accounts.namespaces)
-        selectors["namespaceSelector"] = build_namespace_name_selector(namespaces)
-    return selectors
+def _build_namespace_selector(entry_name: str, inputs: RuleFilterInputs) -> Json:
+    if entry_name != _CREDENTIALS_ENTRY:
+        return {}
+    namespaces = {namespace for namespace, _ in (*inputs.cloud, *inputs.agents)}
+    return build_namespace_name_selector(namespaces | inputs.privileged_accounts.namespaces)
 
 
 def _divide_rules(
@@ -367,15 +363,12 @@ def _group_operations_by_entry(
 ) -> dict[str, set[_ResourceOperation]]:
     """Return the operations that a rule applies to, by the name of their webhook entry.
 
-    Kinds that other clients write constantly go into entries with a selector, which adds almost no
-    cost to those writes. `_ESCALATION_ENTRY` selects by the agent label if a policy sets it, and
-    `_CREDENTIALS_ENTRY` by namespace. `_DATA_ENTRY` has no selector.
-
-    Kinds that hold data are written rarely, so their protection does not depend on a label.
-    Nor does that of custom resources, since an update does not label them.
+    `_CREDENTIALS_ENTRY` selects by namespace, since other clients write its kinds constantly.
+    `_ESCALATION_ENTRY` has the built-in kinds that run something or grant permissions, and
+    `_DATA_ENTRY` the rest. Together, their match condition would reach the limit of length sooner.
     """
     labelled = placeholders[id(LABELLED_KINDS)]
-    selected_by_label = {kind for kind in labelled if kind.group in BUILT_IN_GROUPS} - set(DATA)
+    escalating = {kind for kind in labelled if kind.group in BUILT_IN_GROUPS} - set(DATA)
     operations_by_entry: dict[str, set[_ResourceOperation]] = {}
     for resource_rule in rule.on:
         is_placeholder = id(resource_rule) in placeholders
@@ -389,7 +382,7 @@ def _group_operations_by_entry(
                 entry = _DATA_ENTRY  # This rule must see the Secrets of every namespace.
             elif not is_placeholder and kind.resource in _ENTRY_BY_RESOURCE:
                 entry = _ENTRY_BY_RESOURCE[kind.resource]
-            elif kind in selected_by_label:
+            elif kind in escalating:
                 entry = _ESCALATION_ENTRY
             else:
                 entry = _DATA_ENTRY
@@ -429,7 +422,7 @@ def _build_agent_rules_webhook(
     cluster_config: ClusterConfig,
     name: str,
     agent_rules: _RulesWithOperations,
-    selectors: Mapping[str, Json],
+    namespace_selector: Json,
     agent_shard: AgentShard,
     inputs: RuleFilterInputs,
 ) -> Json:
@@ -450,17 +443,14 @@ def _build_agent_rules_webhook(
         build_webhook_entry(cluster_config, name, (), conditions)
         | _build_webhook_client_config(cluster_config)
         | {
-            **selectors,
+            "namespaceSelector": namespace_selector,
             "rules": build_match_constraints(*_build_resource_rules(agent_rules))["resourceRules"],
         }
     )
     if cluster_config.may_hibernate:
         not_kube_system = build_namespace_name_selector({KUBE_SYSTEM}, "NotIn")["matchExpressions"]
         made["namespaceSelector"] = {
-            "matchExpressions": [
-                *selectors["namespaceSelector"].get("matchExpressions", ()),
-                *not_kube_system,
-            ]
+            "matchExpressions": [*namespace_selector.get("matchExpressions", ()), *not_kube_system]
         }
     return made
 
@@ -469,7 +459,7 @@ def _build_fallback_admission_policy(
     cluster_config: ClusterConfig,
     name: str,
     agent_rules: _RulesWithOperations,
-    selectors: Mapping[str, Json],
+    namespace_selector: Json,
     agent_shards: Sequence[AgentShard],
     inputs: RuleFilterInputs,
 ) -> list[AdmissionObject]:
@@ -485,15 +475,10 @@ def _build_fallback_admission_policy(
         )
         for row, asks in agent_rules
     ]
-    return build_validating_policy(
-        cluster_config,
-        f"countersign-{name}",
-        build_agent_policy_spec(
-            agent_shards,
-            {**build_match_constraints(*_build_resource_rules(agent_rules)), **selectors},
-            checks,
-        ),
-    )
+    constraints = build_match_constraints(*_build_resource_rules(agent_rules))
+    constraints["namespaceSelector"] = namespace_selector
+    spec = build_agent_policy_spec(agent_shards, constraints, checks)
+    return build_validating_policy(cluster_config, f"countersign-{name}", spec)
 
 
 def _build_resource_rules(agent_rules: _RulesWithOperations) -> list[ResourceRule]:

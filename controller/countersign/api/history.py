@@ -18,6 +18,14 @@ ENTRY_KEY: Final = f"{GROUP}/change"
 
 On the Secret with a sealed body, it is the key of a label that holds the entry's name.
 """
+LABEL_NAMESPACE: Final = f"{GROUP}/namespace"
+"""The label on an entry that has the namespace of the changed object."""
+LABEL_SECOND: Final = f"{GROUP}/second"
+"""The label on an entry that has the time of the change, in seconds since 1970."""
+RECORD_KEY: Final = "record"
+"""The data key of the ConfigMap that records an approved deletion."""
+METADATA_DROPPED: Final = "a mutating webhook or policy removes Countersign's labels or annotations"
+"""The cause that our admission policy names when it denies an entry. The webhook looks for it."""
 DISCARD_OPTION: Final = "orphanDependents"
 """The deletion option that `discard` sets to false, which is also its default.
 

@@ -46,6 +46,7 @@ from countersign.decision.write_access_selectors import (
     explain_unenforceable_selector,
     list_label_selectors,
 )
+from countersign.kube.syntax import is_label_key
 from countersign.signatures.ssh_key import InvalidKeyError, PublicKey, parse_public_key
 
 _OWN_SERVICE_ACCOUNTS: Final = ("countersign-webhook", "countersign-operator", "countersign-page")
@@ -504,6 +505,8 @@ def _validate_selector(selector: Selector) -> Iterator[str]:
     ]:
         if key.partition("/")[0] == GROUP:
             yield f"The selector uses {key!r}, a label that Countersign writes itself. Select by a label of your own."
+        if not is_label_key(key):  # The CRD's schema checks the values.
+            yield f"The selector uses {key[:320]!r}, which no label can have as its key. Write a key such as team or example.com/team, with at most 63 characters after the slash."
 
 
 def _reject_reopening_unapproved_reviewer_signup(snapshot: Snapshot) -> Iterator[str]:

@@ -8,12 +8,12 @@ are still wrong. It also writes the agent's name into the audit log, since delet
 exec` cannot carry a label. Writes to all other kinds match neither policy, since each matching
 policy slows a request down by a few percent.
 
-Our other admission objects select agents' writes of built-in kinds by the label. So the API server
-denies a write that cannot be labelled. Where the mutating policy cannot be stored, a webhook takes
-its place (policies/label_webhook.py), and decision/labels.py has the same rules in Python.
+Where the mutating policy cannot be stored, a webhook takes its place (policies/label_webhook.py),
+and decision/labels.py has the same rules in Python. Another mutating webhook may run after either,
+and drop the label. So none of our admission objects may select by it.
 
 A custom resource is labelled only at its creation, since operators copy its labels into selectors
-and pod templates. So nothing may select custom resources by the label.
+and pod templates.
 
 An update that changes nothing gets no label, so that `kubectl diff` and Terraform's plans do not
 show the label as a change.
@@ -23,8 +23,7 @@ from collections.abc import Iterable, Sequence
 from itertools import accumulate
 from typing import Final
 
-from countersign.api.built_in_groups import BUILT_IN_GROUPS
-from countersign.api.names import GROUP, LABEL_AGENT, LABEL_PERSON
+from countersign.api.names import GROUP
 from countersign.api.pod_kinds import POD_CREATING_KINDS
 from countersign.api.protected_kinds import (
     AUTOSCALERS,
@@ -59,7 +58,6 @@ from countersign.policies.objects import (
     AdmissionObject,
     ClusterConfig,
     ResourceRule,
-    build_label_object_selector,
     build_match_constraints,
     build_mutating_policy,
     build_named_match_condition,
@@ -72,6 +70,9 @@ from countersign.policies.objects import (
 from countersign.policies.shards import MAX_SHARD_LENGTH, MAX_SHARDS, AgentShard
 
 NAME: Final = "countersign-label"
+# Earlier releases divide the kinds among the bindings NAME, NAME-1 and NAME-2, and write these one
+# by one. After a rollback, they delete a binding of this name only once theirs are all loaded.
+_BINDING_NAME: Final = f"{NAME}-3"
 
 _WRITES: Final = ("CREATE", "UPDATE")
 _RBAC_KINDS: Final = [
@@ -200,10 +201,6 @@ def _build_validating_policy(
     kinds: Sequence[GroupResource],
     environments: Sequence[ProtectedEnvironment],
 ) -> list[AdmissionObject]:
-    always = [
-        ResourceRule("", NAMESPACES, _WRITES),
-        ResourceRule(GROUP, sorted([*OWN_KINDS, *RECORDS]), _WRITES),
-    ]
     # An update of the status subresource can change annotations too, so match it as well. Agents
     # may not update the status of these kinds at all (agent_rules/table.py).
     statuses = [
@@ -212,7 +209,8 @@ def _build_validating_policy(
         if select_environments_tracking_human_creators(environments)
     ]
     rules = [
-        *always,
+        ResourceRule("", NAMESPACES, _WRITES),
+        ResourceRule(GROUP, sorted([*OWN_KINDS, *RECORDS]), _WRITES),
         *build_rules_for_kinds(kinds, [*_WRITES, "DELETE"]),
         *build_rules_for_kinds(statuses, ["UPDATE"]),
         *(_CANNOT_CARRY_LABEL if kinds else ()),
@@ -256,24 +254,7 @@ def _build_validating_policy(
             },
         ],
     }
-    if not cluster_config.mutating:
-        return build_validating_policy(cluster_config, NAME, spec)
-    custom = [kind for kind in kinds if kind.group not in BUILT_IN_GROUPS]
-    unselected = [*always, *build_rules_for_kinds(custom, _WRITES)]
-    unlabelled = build_match_constraints(
-        *unselected, ResourceRule("*", ["*"], ["DELETE"]), *_CANNOT_CARRY_LABEL
-    )
-    written = {
-        **build_match_constraints(ResourceRule("*", ["*/*"], _WRITES)),
-        "excludeResourceRules": build_match_constraints(*unselected)["resourceRules"],
-    }
-    labelled = [
-        {**written, "objectSelector": build_label_object_selector(cluster_config, label)}
-        for label in (LABEL_AGENT, LABEL_PERSON)
-    ]
-    return build_validating_policy(
-        cluster_config, NAME, spec, binding_constraints=[unlabelled, *labelled]
-    )
+    return build_validating_policy(cluster_config, NAME, spec, binding_name=_BINDING_NAME)
 
 
 def _build_sponsor_cel_lookup_tables(identities: Iterable[AgentIdentity]) -> list[str]:

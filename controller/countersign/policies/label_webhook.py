@@ -11,12 +11,12 @@ that carry a wrong creator, such as a restore from a backup, which the validatin
 otherwise deny.
 """
 
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from typing import Final
 
 from countersign.api import protection_levels
 from countersign.api.names import GROUP, LABEL_PROTECTED
-from countersign.api.types import ProtectedEnvironment, ProtectFrom
+from countersign.api.types import ProtectedEnvironment, ProtectFrom, SelectorRequirement
 from countersign.decision.labels import (
     requires_approval_from_humans,
     select_environments_tracking_human_creators,
@@ -31,6 +31,7 @@ from countersign.policies.objects import (
     build_client_config,
     build_mutating_webhook_configuration,
     build_named_match_condition,
+    build_namespace_selector,
     build_operation_in_cel,
     build_rules_for_kinds,
 )
@@ -99,36 +100,20 @@ def _build_namespace_selectors(environments: Sequence[ProtectedEnvironment]) -> 
     """
     if len(environments) > _MAX_SELECTOR_ENTRIES:
         levels = (ProtectFrom.PEOPLE, ProtectFrom.EVERYONE)
-        values = [
+        values = (
             *protection_levels.list_label_values_for_enforce_mode(levels),
             *protection_levels.list_label_values_for_audit_mode(levels),
-        ]
-        return [{"matchExpressions": [_build_selector_requirement(LABEL_PROTECTED, "In", values)]}]
-    return [_build_namespace_selector(each) for each in environments]
-
-
-def _build_namespace_selector(environment: ProtectedEnvironment) -> Json:
-    selector = environment.selector
-    requirements = [
-        *(
-            _build_selector_requirement(key, "In", [value])
-            for key, value in sorted(selector.match_labels.items())
-        ),
-        *(
-            _build_selector_requirement(each.key, each.operator, each.values)
-            for each in selector.match_expressions
-        ),
-    ]
-    if environment.exclude:
-        excluded = sorted(environment.exclude)
-        requirements.append(
-            _build_selector_requirement("kubernetes.io/metadata.name", "NotIn", excluded)
         )
-    return {"matchExpressions": requirements} if requirements else {}
+        return [build_namespace_selector([SelectorRequirement(LABEL_PROTECTED, "In", values)])]
+    return [build_namespace_selector(_list_requirements(each)) for each in environments]
 
 
-def _build_selector_requirement(key: str, operator: str, values: Sequence[str]) -> Json:
-    return {"key": key, "operator": operator, **({"values": list(values)} if values else {})}
+def _list_requirements(environment: ProtectedEnvironment) -> Iterator[SelectorRequirement]:
+    for key, value in sorted(environment.selector.match_labels.items()):
+        yield SelectorRequirement(key, "In", (value,))
+    yield from environment.selector.match_expressions
+    if excluded := tuple(sorted(environment.exclude)):
+        yield SelectorRequirement("kubernetes.io/metadata.name", "NotIn", excluded)
 
 
 def _build_label_webhook(

@@ -4,7 +4,7 @@ The constructors build objects of admissionregistration.k8s.io/v1, and flow cont
 """
 
 import base64
-from collections.abc import Collection, Mapping, Sequence
+from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 from datetime import datetime
 from typing import Any, Final
@@ -12,12 +12,13 @@ from urllib.parse import urljoin
 
 from countersign.api.data_owners import ObservedOwners
 from countersign.api.deletion_triggers import DeletionTrigger
-from countersign.api.names import GROUP, LABEL_AGENT, OUTAGE_HINT_PATH
+from countersign.api.names import GROUP, OUTAGE_HINT_PATH
 from countersign.api.protected_kinds import CONFIG_KINDS
-from countersign.api.types import GroupResource, Profile
+from countersign.api.types import GroupResource, Profile, SelectorRequirement
 from countersign.kube.cel import TRUE, join_with_or, quote_string, render_map
 from countersign.kube.document import Json, JsonObject
 from countersign.kube.owner import OWNER_CLUSTER_ROLE, build_owner_reference
+from countersign.kube.syntax import is_label_key
 from countersign.policies.shards import AgentShard
 
 API: Final = "admissionregistration.k8s.io/v1"
@@ -91,9 +92,7 @@ class ClusterConfig:
     mutating: bool
     """Whether the API server has stored our MutatingAdmissionPolicy (Kubernetes 1.36).
 
-    Only then do an agent's changes of built-in kinds all carry the agent label. Otherwise a
-    webhook that fails open sets the labels (policies/label_webhook.py), and nothing may select by
-    them.
+    Otherwise a webhook sets the labels (policies/label_webhook.py).
     """
     owners: tuple[str, ...] = ()
     """The kinds that may own namespaces, as `group/version/Kind`."""
@@ -307,9 +306,9 @@ def build_validating_policy(
     spec: Json,
     *,
     actions: Sequence[str] = ("Deny",),
-    binding_constraints: Sequence[Json] = (),
+    binding_name: str = "",
 ) -> list[AdmissionObject]:
-    """Build a ValidatingAdmissionPolicy and its bindings.
+    """Build a ValidatingAdmissionPolicy and its binding, which by default has the same name.
 
     Our policies have no parameters. The API server handles an error about a parameter before it
     evaluates matchConditions: until it has read the parameter, it denies everybody's matching
@@ -318,33 +317,17 @@ def build_validating_policy(
     The selectors go into the binding. The API server parses the selectors of a policy for each
     request, even if no rule matches, which would slow everybody down. It reads the binding only if
     a rule matches (k8s.io/apiserver pkg/admission/plugin/policy/matching/matching.go).
-
-    If kinds need different selectors, `binding_constraints` has the matchResources for each
-    binding. The bindings are called NAME, NAME-1, …
     """
     kind = "ValidatingAdmissionPolicy"
     frame = spec["matchConstraints"]
     selectors = {key: value for key, value in frame.items() if key not in _RULES}
     ruled = {**spec, "matchConstraints": {**frame, "namespaceSelector": {}, "objectSelector": {}}}
-    made = [AdmissionObject(_build_manifest(cluster_config, kind, name, spec=ruled))]
-    for index, where in enumerate(binding_constraints or [selectors]):
-        narrowed = (
-            {"matchResources": where}
-            if binding_constraints or where["namespaceSelector"] or where["objectSelector"]
-            else {}
-        )
-        bound = {"policyName": name, "validationActions": list(actions), **narrowed}
-        made.append(
-            AdmissionObject(
-                _build_manifest(
-                    cluster_config,
-                    f"{kind}Binding",
-                    f"{name}-{index}" if index else name,
-                    spec=bound,
-                )
-            )
-        )
-    return made
+    bound: Json = {"policyName": name, "validationActions": list(actions)}
+    if selectors["namespaceSelector"] or selectors["objectSelector"]:
+        bound["matchResources"] = selectors
+    policy = _build_manifest(cluster_config, kind, name, spec=ruled)
+    binding = _build_manifest(cluster_config, f"{kind}Binding", binding_name or name, spec=bound)
+    return [AdmissionObject(policy), AdmissionObject(binding)]
 
 
 def build_mutating_policy(
@@ -454,19 +437,23 @@ def _merge_custom_resource_rules(rules: Sequence[ResourceRule]) -> list[Json]:
     return list(shared.values())
 
 
-def build_label_object_selector(cluster_config: ClusterConfig, label: str = LABEL_AGENT) -> Json:
-    """The objectSelector for objects that agents have written, or that have another label of ours.
+def build_namespace_selector(requirements: Iterable[SelectorRequirement]) -> Json:
+    """Build a namespaceSelector from the requirements of an environment.
 
-    For each policy or webhook that matches a request, the API server converts the whole object
-    before it evaluates who the requester is. A selector avoids that cost.
-
-    Without our mutating policy the labels may be missing, so the selector then matches everything.
+    A stored environment may have a key that no label can have, and that the API server would reject.
+    Its requirement holds for all namespaces or for none. So does one on the label with their name.
     """
-    return (
-        {"matchExpressions": [{"key": label, "operator": "Exists"}]}
-        if cluster_config.mutating
-        else {}
-    )
+    expressions = []
+    for requirement in requirements:
+        expression: Json = {"key": requirement.key, "operator": requirement.operator}
+        if not is_label_key(requirement.key):
+            holds = requirement.operator in ("NotIn", "DoesNotExist")
+            operator = "Exists" if holds else "DoesNotExist"
+            expression = {"key": "kubernetes.io/metadata.name", "operator": operator}
+        elif requirement.values:  # The API server drops an empty list, which looks like tampering.
+            expression["values"] = list(requirement.values)
+        expressions.append(expression)
+    return {"matchExpressions": expressions} if expressions else {}
 
 
 def build_namespace_name_selector(names: Collection[str], operator: str = "In") -> Json:

@@ -17,7 +17,7 @@ from typing import Final
 
 from countersign.api.names import ANNOTATION_ENVIRONMENTS, GROUP
 from countersign.api.types import Mode, ProtectedEnvironment, Reviewer
-from countersign.kube.cel import FALSE, join_with_and, negate, quote_string, quote_string_list
+from countersign.kube.cel import FALSE, TRUE, join_with_and, negate, quote_string, quote_string_list
 from countersign.policies import metadata
 from countersign.policies.last_reviewers import build_last_reviewer_removal_warning
 from countersign.policies.matching import (
@@ -140,10 +140,12 @@ def _build_environments_possibly_left_cel(environments: Iterable[ProtectedEnviro
     """CEL: the environments that the change may take the namespace out of.
 
     If the change touches a label that any environment selects by, these are all the environments
-    that the namespace's annotation lists.
+    that the namespace's annotation lists. With too many such labels, every label counts.
     """
     keys = sorted({key for each in environments for key in _list_selector_keys(each)})
     changed = f"{quote_string_list(keys)}.exists(key, {_OLD_LABELS}[?key] != {_NEW_LABELS}[?key])"
+    if len(changed) > _MAX_EXPRESSION_LENGTH:
+        changed = TRUE
     noted = f'oldObject.metadata.?annotations[{quote_string(ANNOTATION_ENVIRONMENTS)}].orValue("its environments")'
     return f'({changed} ? {noted} : "").split(",").filter(name, name != "")'
 

@@ -107,8 +107,7 @@ class TestApplyingAdmissionObjects:
             "guards-2",
             "kept",
             "label",
-            "label-1",
-            "label-2",
+            "label-3",
             "leaving",
             "records",
         )

@@ -4,7 +4,6 @@ switches between them.
 
 from datetime import timedelta
 
-from countersign.api.names import LABEL_AGENT
 from countersign.kube.api import ApiError
 from countersign.operator.protection.label_policy import LabellingStatusReconciler
 from tests.operator.protection._protected import (
@@ -24,10 +23,6 @@ def list_mutating_objects(world):
     }
 
 
-def selects_by_label(world):
-    return f"'key': '{LABEL_AGENT}'" in str(world.get_admission_objects())
-
-
 def reject_policy(path, document):
     if "mutatingadmissionpolicies" in path:
         raise ApiError(403, "mutating policies may not name nodes")
@@ -38,7 +33,6 @@ async def test_labelling_webhook_is_used_before_kubernetes_1_36():
     world = ProtectedCluster(mutating=False)
     await world.maintain()
     assert list_mutating_objects(world) == WEBHOOK
-    assert not selects_by_label(world)
 
 
 async def test_upgrade_stores_the_label_policy_first_and_removes_the_webhook_last():
@@ -52,7 +46,6 @@ async def test_upgrade_stores_the_label_policy_first_and_removes_the_webhook_las
     assert all("mutatingadmissionpolic" in path for path in writes[:2])
     assert "mutatingwebhookconfigurations" in writes[-1]
     assert list_mutating_objects(world) == POLICY
-    assert selects_by_label(world)
 
 
 async def test_rejected_label_policy_is_replaced_by_the_labelling_webhook():
@@ -60,7 +53,6 @@ async def test_rejected_label_policy_is_replaced_by_the_labelling_webhook():
     world.api.policy = reject_policy
     await world.maintain()
     assert list_mutating_objects(world) == WEBHOOK
-    assert not selects_by_label(world)
 
 
 async def test_outdated_label_policy_is_removed_if_its_update_is_rejected():
@@ -69,7 +61,6 @@ async def test_outdated_label_policy_is_removed_if_its_update_is_rejected():
     world.api.policy = reject_policy
     await world.maintain("kiro", "rogue")
     assert list_mutating_objects(world) == WEBHOOK
-    assert not selects_by_label(world)
 
 
 async def test_rejected_label_policy_is_retried_after_a_minute():

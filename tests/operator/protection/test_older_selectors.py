@@ -1,12 +1,14 @@
 """During an upgrade, custom resources are labelled until no webhook entry depends on that."""
 
+from countersign.api.names import LABEL_AGENT
 from tests.operator.protection._protected import API, CONFIGURATION, ProtectedCluster
 
 POLICY = f"{API}/mutatingadmissionpolicies/countersign-label"
 
 
 def select_rollouts_by_label(configuration):
-    entry = next(each for each in configuration["webhooks"] if each["objectSelector"])
+    entry = configuration["webhooks"][0]
+    entry["objectSelector"] = {"matchExpressions": [{"key": LABEL_AGENT, "operator": "Exists"}]}
     entry["rules"].append({**entry["rules"][0], "apiGroups": ["argoproj.io"]})
 
 

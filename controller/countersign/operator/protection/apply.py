@@ -222,34 +222,20 @@ class AdmissionObjectWriter:
         """Whether the cluster has this object, as far as is known. It may be outdated."""
         return admission_object.path in self._existing or admission_object.path in self._last_writes
 
-    async def apply_objects_needed_by_webhook(
-        self, prerequisites: Sequence[AdmissionObject], configuration: AdmissionObject
+    async def apply_in_advance(
+        self, objects: Sequence[AdmissionObject], configuration: AdmissionObject
     ) -> None:
-        """Write, in order, the admission objects that the webhook configuration will depend on.
-
-        If one did not exist before, wait until the API server has loaded it. Raises ApiError.
-        """
-        semaphore, changed = (
-            asyncio.Semaphore(),
-            [each for each in prerequisites if self._needs_write(each)],
-        )
-        if changed and all(each.path in self._last_writes for each in prerequisites):
+        """Write, in order, objects whose rejection would change the others. Raises ApiError."""
+        semaphore = asyncio.Semaphore()
+        changed = [each for each in objects if self._needs_write(each)]
+        if changed and all(each.path in self._last_writes for each in objects):
             # Write the webhook configuration early, so that a newly registered agent is restricted
             # without delay.
             await self._apply_webhooks_if_policies_accept(configuration, semaphore)
-        absent = [
-            each
-            for each in changed
-            if each.path not in self._last_writes and not await self._get_if_exists(each.path)
-        ]
         for admission_object in changed:
             if error := await self._apply_if_changed(admission_object, semaphore):
                 raise error
             self._loaded_at = self._clock.monotonic() + _PAUSES_UNTIL_LOADED * self._pause
-        if absent and await self._get_if_exists(configuration.path):
-            # Wait for the new policies to load. This is skipped at installation, when no webhook
-            # configuration exists yet.
-            await asyncio.sleep(self.get_seconds_until_policies_loaded())
 
     def get_seconds_until_policies_loaded(self) -> float:
         """Seconds until the API server has loaded all policies that were written."""

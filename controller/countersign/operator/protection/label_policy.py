@@ -1,4 +1,4 @@
-"""Stores the MutatingAdmissionPolicy that sets our labels, before anything relies on it.
+"""Stores the MutatingAdmissionPolicy that sets our labels, before the other admission objects.
 
 An API server may serve MutatingAdmissionPolicy and still reject ours, as AKS Automatic does for
 policies that name nodes or volumes. Then the mutating webhook sets the labels instead. If the API
@@ -45,7 +45,7 @@ class LabelPolicyWriter:
         if mutation == self._rejected and self._clock.monotonic() < self._retry_at:
             return False
         try:
-            await self._writer.apply_objects_needed_by_webhook(mutation, admission_objects[-1])
+            await self._writer.apply_in_advance(mutation, admission_objects[-1])
         except ApiError as error:
             if self._may_keep_stored_policy(mutation, error):
                 return True

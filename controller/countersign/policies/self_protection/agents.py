@@ -9,19 +9,15 @@ or drop requests before authorization, such as the operator's repairs or a revie
 from collections.abc import Sequence
 from typing import Final
 
-from countersign.api.history import DISCARD_OPTION, ENTRY_KEY, get_history_namespace
-from countersign.api.names import GROUP, LABEL_HISTORY, LABEL_KEPT, RBAC
-from countersign.decision.identify import SERVICE_ACCOUNT_PREFIX
+from countersign.api.history import get_history_namespace
+from countersign.api.names import GROUP, RBAC
 from countersign.kube.cel import (
     join_with_and,
     join_with_or,
     negate,
-    quote_string,
     quote_string_list,
 )
 from countersign.policies.matching import (
-    USERNAME,
-    build_is_builtin_controller_cel,
     build_object_name_cel,
 )
 from countersign.policies.objects import (
@@ -35,12 +31,12 @@ from countersign.policies.objects import (
     build_match_constraints,
     build_named_match_condition,
     build_namespace_name_selector,
-    build_operation_in_cel,
     build_resource_in_cel,
     build_validating_policy,
     build_validation,
     build_variable,
 )
+from countersign.policies.self_protection.undo_data import build_undo_data_validations
 from countersign.policies.shards import AgentShard
 
 NAME: Final = "countersign-agents"
@@ -202,28 +198,7 @@ def _build_countersign_namespace_policy(
                 "!variables.agent",
                 f"Agents may not change Countersign's own namespace or anything in it: {_ASK_SPONSOR}",
             ),
-            build_validation(
-                negate(_build_cleaner_deletes_undo_data_cel(cluster_config)),
-                "Countersign needs this object for `undo`, although no pod uses it, and deletes it when it expires. "
-                f"Exclude the namespaces {' and '.join(ours)} from this job. To delete it now, run: kubectl countersign discard",
-            ),
+            *build_undo_data_validations(cluster_config),
         ],
     }
     return build_validating_policy(cluster_config, NAME_INSIDE, spec)
-
-
-def _build_cleaner_deletes_undo_data_cel(cluster_config: ClusterConfig) -> str:
-    """Return CEL that matches a ServiceAccount that deletes what `undo` needs.
-
-    Jobs that clean up unused ConfigMaps and Secrets do that. They do not send the option
-    `DISCARD_OPTION`.
-    """
-    labels = quote_string_list((LABEL_HISTORY, LABEL_KEPT, ENTRY_KEY))
-    return join_with_and(
-        build_operation_in_cel("DELETE"),
-        f"{USERNAME}.startsWith({quote_string(SERVICE_ACCOUNT_PREFIX)})",
-        f"{USERNAME} != {quote_string(cluster_config.operator_username)}",
-        negate(build_is_builtin_controller_cel()),
-        f"{labels}.exists(key, key in oldObject.metadata.?labels.orValue({{}}))",
-        negate(f"request.?options.{DISCARD_OPTION}.hasValue()"),
-    )

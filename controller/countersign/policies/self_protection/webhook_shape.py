@@ -61,14 +61,20 @@ def build_same_webhook_structure_cel(webhook_configuration: AdmissionObject) -> 
         f"object.metadata.?ownerReferences.orValue([]) == {render_constant(webhook_configuration.body['metadata']['ownerReferences'])}",
         f'{there}.all(hook, hook.clientConfig.?caBundle.orValue("") == {quote_string(hooks[0]["clientConfig"]["caBundle"])})',
         f"{there}.size() == {len(hooks)}",
-        *(
-            f"{quote_string(' '.join(_list_webhook_structure_values(hook)))} in variables.frames"
-            for hook in hooks
-        ),
+        *map(_build_has_entry_cel, hooks),
     ]
     return (
         [together] if len(together := " && ".join(demands)) <= _MAX_EXPRESSION_LENGTH else demands
     )
+
+
+def _build_has_entry_cel(webhook_entry: Json) -> str:
+    """Of an entry with thousands of kinds, the last rules are left to the operator's own check."""
+    structure = " ".join(_list_webhook_structure_values(webhook_entry))
+    if len(structure) <= _MAX_EXPRESSION_LENGTH:
+        return f"{quote_string(structure)} in variables.frames"
+    start = quote_string(structure[:_MAX_EXPRESSION_LENGTH])
+    return f"variables.frames.exists(frame, frame.startsWith({start}))"
 
 
 STRUCTURE_VARIABLE: Final = {

@@ -1,9 +1,7 @@
 """The webhook entries for agents. They select by the requester's name, in every namespace."""
 
 from collections.abc import Sequence
-from typing import Final
 
-from countersign.api.built_in_groups import BUILT_IN_GROUPS
 from countersign.api.protected_kinds import (
     AUTOSCALERS,
     CONFIG_KINDS,
@@ -24,11 +22,9 @@ from countersign.policies.objects import (
     RELEVANT_CHANGE_CONDITION_NAME,
     ClusterConfig,
     ResourceRule,
-    build_label_object_selector,
     build_named_match_condition,
     build_namespace_name_selector,
     build_operation_in_cel,
-    build_resource_in_cel,
     build_rules_for_kinds,
     build_subresource_is_cel,
 )
@@ -44,10 +40,6 @@ from countersign.policies.webhooks.destructive_requests import (
 )
 from countersign.policies.webhooks.entry import build_webhook_entry, match_agents
 from countersign.policies.webhooks.finalizers import build_custom_group_rules, match_deletion
-
-# An update does not label a custom resource, so their entry must not select by the label.
-_CUSTOM_AUTOSCALERS: Final = [kind for kind in AUTOSCALERS if kind.group not in BUILT_IN_GROUPS]
-_BUILT_IN_AUTOSCALERS: Final = [kind for kind in AUTOSCALERS if kind.group in BUILT_IN_GROUPS]
 
 
 def build_webhooks_for_agents(
@@ -80,8 +72,6 @@ def _build_agent_deletion_webhook(
 ) -> Json:
     """Matches deletions, scale-downs of StatefulSets, and namespaces that leave an environment.
 
-    It also matches the custom autoscalers of StatefulSets.
-
     `protect_workloads`: whether workloads are protected from agents.
     """
     protected_kinds = [
@@ -103,21 +93,15 @@ def _build_agent_deletion_webhook(
         *build_rules_for_kinds(kinds, ["DELETE"]),
         *([ResourceRule("", NAMESPACES, ["UPDATE"])] if can_leave else []),
         ResourceRule("apps", ["statefulsets/scale"], ["UPDATE"]),
-        *build_rules_for_kinds(_CUSTOM_AUTOSCALERS, ["CREATE", "UPDATE"]),
     ]
     is_destructive = join_with_or(
         join_with_and(build_operation_in_cel("DELETE"), is_protected),
         _build_scale_down_cel(),
         match_namespace_leaving_environment(environments),
     )
-    writes_autoscaler = join_with_and(
-        build_operation_in_cel("CREATE", "UPDATE"),
-        build_resource_in_cel([kind.resource for kind in _CUSTOM_AUTOSCALERS]),
-    )
-    matters = f"{writes_autoscaler} ? {_build_autoscales_statefulset_cel()} : {is_destructive}"
     conditions = [
         build_named_match_condition(AGENT_CONDITION_NAME, agent_shard.match_except_controllers_cel),
-        build_named_match_condition(RELEVANT_CHANGE_CONDITION_NAME, matters),
+        build_named_match_condition(RELEVANT_CHANGE_CONDITION_NAME, is_destructive),
     ]
     entry = build_webhook_entry(cluster_config, name, rules, conditions)
     return entry | {"rules": [*entry["rules"], *custom_rules]}
@@ -153,8 +137,8 @@ def _build_destructive_write_webhook(
 ) -> Json:
     """Matches writes that cause an outage, or that may delete a StatefulSet's PVCs.
 
-    PVCs may be deleted by a new StatefulSet with such a retention policy, and by a built-in
-    autoscaler of any StatefulSet.
+    PVCs may be deleted by a new StatefulSet with such a retention policy, and by an autoscaler
+    of any StatefulSet.
     """
     deletes_pvcs = join_with_or(
         *(
@@ -164,7 +148,7 @@ def _build_destructive_write_webhook(
     )
     rules = [
         ResourceRule("apps", ["statefulsets"], ["CREATE"]),
-        *build_rules_for_kinds(_BUILT_IN_AUTOSCALERS, ["CREATE", "UPDATE"]),
+        *build_rules_for_kinds(AUTOSCALERS, ["CREATE", "UPDATE"]),
         *(
             build_rules_for_kinds([*SCALABLE_KINDS, SERVICES], ["UPDATE"])
             if protect_workloads
@@ -180,16 +164,13 @@ def _build_destructive_write_webhook(
         *match_agents(agent_shards),
         build_named_match_condition("may-stop-or-drop-claims", is_destructive),
     ]
-    return {
-        **build_webhook_entry(cluster_config, "agents-claims", rules, conditions),
-        "objectSelector": build_label_object_selector(cluster_config),
-    }
+    return build_webhook_entry(cluster_config, "agents-claims", rules, conditions)
 
 
 def _build_deployment_scale_webhooks(
     cluster_config: ClusterConfig, agent_shards: Sequence[AgentShard]
 ) -> list[Json]:
-    """Matches `kubectl scale` of Deployments to zero. A Scale has no labels to select by.
+    """Matches `kubectl scale` of Deployments to zero.
 
     The entry for kube-system fails open: Gardener does not hibernate a cluster in which a webhook
     could block the workloads there (docs/installation/supported-clusters.md).

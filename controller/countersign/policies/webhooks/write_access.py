@@ -11,7 +11,7 @@ from typing import Final
 from countersign.api.names import OUTAGE_HINT_PATH, WRITE_ACCESS_PATH
 from countersign.api.types import ProtectedEnvironment
 from countersign.decision.write_access import EXEMPT_KINDS, TOKEN_SUBRESOURCE
-from countersign.decision.write_access_selectors import Requirements, list_enforced_selectors
+from countersign.decision.write_access_selectors import list_enforced_selectors
 from countersign.kube.cel import join_with_and, join_with_or, negate, quote_string_list
 from countersign.kube.document import Json
 from countersign.policies.objects import (
@@ -20,6 +20,7 @@ from countersign.policies.objects import (
     ResourceRule,
     build_client_config,
     build_named_match_condition,
+    build_namespace_selector,
     build_subresource_is_cel,
 )
 from countersign.policies.shards import AgentShard
@@ -42,21 +43,12 @@ def build_write_access_webhooks(
     environments: Sequence[ProtectedEnvironment],
 ) -> Iterator[Json]:
     client = build_client_config(cluster_config, WRITE_ACCESS_PATH + OUTAGE_HINT_PATH)
-    for number, selector in enumerate(list_enforced_selectors(environments)):
+    for number, requirements in enumerate(list_enforced_selectors(environments)):
+        selector = build_namespace_selector(sorted(requirements, key=astuple))
         for index, shard in enumerate(agent_shards):
             condition = build_named_match_condition(
                 "an-agent-writes", join_with_and(shard.match_except_controllers_cel, _IS_WRITE)
             )
             name = f"agents-access-{number}-{index}"
             entry = build_webhook_entry(cluster_config, name, _RULES, [condition])
-            yield entry | {"clientConfig": client, "namespaceSelector": _render_selector(selector)}
-
-
-def _render_selector(selector: Requirements) -> Json:
-    expressions = []
-    for key, operator, values in sorted(map(astuple, selector)):
-        expression = {"key": key, "operator": operator}
-        if values:  # The API server drops an empty list, which would look like tampering.
-            expression["values"] = list(values)
-        expressions.append(expression)
-    return {"matchExpressions": expressions}
+            yield entry | {"clientConfig": client, "namespaceSelector": selector}

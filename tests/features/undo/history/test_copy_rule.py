@@ -6,6 +6,7 @@ import os
 
 import pytest
 
+from countersign.api.history import METADATA_DROPPED
 from countersign.api.names import LABEL_ASIDE
 from countersign.features.undo.history import copy_rule
 from countersign.features.undo.history.entry import HistoryEntry, ObjectLocation
@@ -81,6 +82,17 @@ def test_unwritable_store_denies_a_deletion_but_only_warns_of_an_overwrite(harne
     break_store(harness, plural)
     assert "cannot be written" in get_denial(harness.delete("key", "secrets"))
     assert "cannot be undone" in harness.change("key", "secrets", a="2")["warnings"][0]
+
+
+@pytest.mark.parametrize("plural", ["configmaps", "secrets"])
+def test_denial_and_warning_say_that_a_webhook_drops_the_entrys_labels(harness, plural):
+    harness.create("key", "secrets", data={"a": "1"})
+    break_store(harness, plural, ApiError(403, f"it quotes the Secret, and {METADATA_DROPPED}."))
+    denial = get_denial(harness.delete("key", "secrets"))
+    [warning] = harness.change("key", "secrets", a="2")["warnings"]
+    for message in (denial, warning):
+        assert METADATA_DROPPED in message
+        assert "quotes" not in message
 
 
 def test_overwrite_is_denied_if_the_api_server_finds_the_copy_too_large(harness):

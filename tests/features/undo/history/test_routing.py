@@ -154,7 +154,7 @@ def test_agents_change_outwaits_a_stall_that_is_too_short_for_a_gap(policy):
         *arguments, path="/", protects_from_people=True, agents_failure_policy=policy
     )
     timeouts = {entry["name"].partition(".")[0]: entry["timeoutSeconds"] for entry in entries}
-    for name in ("agents", "writes", "labelled"):
+    for name in ("agents", "writes"):
         assert timeouts[f"{name}-0"] == timeouts[f"{name}-1"] == 10
     assert timeouts["people"] == 2
 
@@ -170,7 +170,6 @@ def test_failure_policy_changes_only_the_entries_of_agents():
     assert {entry["name"].partition(".")[0]: entry["failurePolicy"] for entry in changed} == {
         "agents-0": "Fail",
         "writes-0": "Fail",
-        "labelled-0": "Fail",
     }
     assert "countersign" not in str([entry["rules"] for entry in changed]), "revocations pass"
 

@@ -16,13 +16,12 @@ from datetime import datetime, timedelta
 from functools import partial
 from typing import Final, NamedTuple
 
-from countersign.api.history import NAME, get_history_namespace
+from countersign.api.history import LABEL_NAMESPACE, NAME, get_history_namespace
 from countersign.cache.views import Watches
 from countersign.decision.request import Operation, Request, UserInfo
 from countersign.decision.snapshot import Snapshot
 from countersign.features.undo.history.drafts import draft_entry, mark_as_always_recorded
 from countersign.features.undo.history.entry import (
-    LABEL_NAMESPACE,
     UNKNOWN_USER,
     HistoryEntry,
     ObjectLocation,

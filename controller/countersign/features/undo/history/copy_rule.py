@@ -6,6 +6,7 @@ The manual describes this rule (docs/reference/change-history.md, No copy, no de
 from contextlib import suppress
 from typing import Final
 
+from countersign.api.history import METADATA_DROPPED
 from countersign.api.protected_kinds import SECRETS
 from countersign.api.types import Mode, Target
 from countersign.decision import denial
@@ -53,6 +54,7 @@ _UNWRITABLE: Final = (
     "The history cannot be written, so nobody could undo this. "
     "`kubectl countersign doctor` shows a person why."
 )
+_NOT_STORED: Final = f"The history cannot store a copy, because {METADATA_DROPPED}."
 REASONS: Final = (
     TOO_LARGE_TO_COPY,
     TOO_BUSY_TO_COPY,
@@ -61,6 +63,7 @@ REASONS: Final = (
     _NOT_RECORDED_AFTERWARDS,
     _SHARE_FULL,
     _UNWRITABLE,
+    _NOT_STORED,
     *LIMITS,
 )
 """Every reason that a denial under this rule can give. The manual lists them."""
@@ -147,7 +150,8 @@ class CopyRule:
         if failure.is_too_large:
             return deny_without_copy(request, snapshot, TOO_LARGE_TO_COPY)
         if is_deletion:
-            return deny_without_copy(request, snapshot, _UNWRITABLE)
+            why = _NOT_STORED if failure.is_metadata_dropped else _UNWRITABLE
+            return deny_without_copy(request, snapshot, why)
         # An agent must be able to repair a setting while the history is broken.
         return failure.description
 

@@ -16,7 +16,7 @@ from sys import intern
 from typing import Final, NamedTuple
 from urllib.parse import quote
 
-from countersign.api.history import ENTRY_KEY
+from countersign.api.history import ENTRY_KEY, LABEL_NAMESPACE, LABEL_SECOND
 from countersign.api.names import GROUP, LABEL_HISTORY
 from countersign.features.undo.history.kind_names import BUILT_IN_KINDS
 from countersign.kube.document import (
@@ -42,10 +42,6 @@ ALWAYS: Final = "always"
 So an operator or a plugin that does not know that setting neither selects nor counts them.
 """
 HEADER_KEY: Final = ENTRY_KEY
-LABEL_NAMESPACE: Final = f"{GROUP}/namespace"
-"""The namespace of the changed object."""
-LABEL_SECOND: Final = f"{GROUP}/second"
-"""The time of the change, in seconds since 1970."""
 LABEL_RUN: Final = f"{GROUP}/undo-run"
 """The label on history entries that `undo` wrote. Its value is the name of that undo run."""
 LABEL_OWN: Final = f"{GROUP}/undo-own"

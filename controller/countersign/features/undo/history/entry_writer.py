@@ -6,6 +6,7 @@ from typing import Final, NamedTuple
 
 from prometheus_client import CollectorRegistry, Counter
 
+from countersign.api.history import METADATA_DROPPED
 from countersign.features.undo.history.creations import CreationLookup
 from countersign.features.undo.history.drafts import Draft
 from countersign.features.undo.history.entry import CREATE, DELETE, UPDATE
@@ -38,14 +39,19 @@ class HistoryWriteFailure(NamedTuple):
     status: int
     is_permanent: bool = False
     is_too_large: bool = False
+    is_metadata_dropped: bool = False
 
     @property
     def description(self) -> str:
+        if self.is_metadata_dropped:
+            return f"{METADATA_DROPPED} from the history's entries"
         if not self.status:
             return "the history has not answered in time"
         return "the history could not be written"
 
     def __str__(self) -> str:
+        if self.is_metadata_dropped:
+            return self.description
         return f"writing the history failed with HTTP status {self.status}"
 
 
@@ -153,7 +159,10 @@ class HistoryEntryWriter:
             )
             self._changes_counter.labels("false").inc()
             return HistoryWriteFailure(
-                error.status, is_permanent_write_error(error), is_too_large_error(error)
+                error.status,
+                is_permanent_write_error(error),
+                is_too_large_error(error),
+                is_metadata_dropped=METADATA_DROPPED in str(error),
             )
         self._changes_counter.labels("false" if entry.lost else "true").inc()
         return None

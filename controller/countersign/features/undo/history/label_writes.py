@@ -3,10 +3,9 @@
 from collections.abc import Sequence
 from typing import Final
 
-from countersign.api.history import get_history_namespace
+from countersign.api.history import LABEL_NAMESPACE, get_history_namespace
 from countersign.features.undo.history.entry import (
     BODY_KEY,
-    LABEL_NAMESPACE,
     UPDATE,
     HistoryEntry,
     decompress_body,

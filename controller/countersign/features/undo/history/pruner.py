@@ -11,7 +11,7 @@ from contextlib import suppress
 from datetime import datetime, timedelta
 from typing import Final
 
-from countersign.api.history import get_history_namespace
+from countersign.api.history import LABEL_NAMESPACE, get_history_namespace
 from countersign.api.types import DEFAULT_KEEP_DELETED
 from countersign.cache.views import Watches
 from countersign.decision.snapshot import Snapshot
@@ -21,7 +21,6 @@ from countersign.features.undo.history.entry import (
     CONNECT,
     DELETE,
     HEADER_KEY,
-    LABEL_NAMESPACE,
     REACH,
     UPDATE,
     HistoryEntry,

@@ -53,7 +53,6 @@ from countersign.policies.objects import (
     ClusterConfig,
     ResourceRule,
     build_client_config,
-    build_label_object_selector,
     build_named_match_condition,
     build_operation_in_cel,
     build_validating_webhook_configuration,
@@ -72,15 +71,6 @@ store such copies without the header's key `clusterCopy`.
 OPERATORS_PATH: Final = "/operator-deletions"
 """The path for the deletions of operator_scope.py, whose headers get the key `besideApproval`."""
 _NAMESPACE_NAME_LABEL: Final = "kubernetes.io/metadata.name"
-_LABELLED_KINDS: Final = {
-    "": ("persistentvolumeclaims", "pods", "services"),
-    "apps": ("daemonsets", "deployments", "replicasets", "statefulsets"),
-    "batch": ("cronjobs", "jobs"),
-}
-"""Frequently written kinds on which every write by an agent carries the agent label.
-
-An objectSelector costs other requesters almost nothing, unlike a match condition.
-"""
 _SCALES: Final = ResourceRule(
     "apps", ["deployments/scale", "replicasets/scale", "statefulsets/scale"], ["UPDATE"]
 )
@@ -196,15 +186,7 @@ def build_history_webhooks(
     deleted = _build_webhook_rules(
         [each for each in RECORDED_CORE_RESOURCES if each != "namespaces"], groups, ["DELETE"]
     )
-    plain = _build_webhook_rules(
-        [each for each in RECORDED_CORE_RESOURCES if each not in _LABELLED_KINDS[""]],
-        [each for each in groups if each not in _LABELLED_KINDS],
-        _WRITES,
-    )
-    labelled = [
-        ResourceRule(group, resources, _WRITES).render()
-        for group, resources in _LABELLED_KINDS.items()
-    ]
+    written = _build_webhook_rules(RECORDED_CORE_RESOURCES, groups, _WRITES)
     scales = [_SCALES.render(), *_build_custom_resource_scale_rules(groups)]
     entries = []
     for index, shard in enumerate(agent_shards):
@@ -220,17 +202,8 @@ def build_history_webhooks(
             _build_history_webhook(
                 cluster_config,
                 f"writes-{index}",
-                [*plain, *scales, _EVICTIONS.render(), _PORT_FORWARDS.render()],
+                [*written, *scales, _EVICTIONS.render(), _PORT_FORWARDS.render()],
                 shard.match_except_controllers_cel,
-            )
-        )
-        entries.append(
-            _build_history_webhook(
-                cluster_config,
-                f"labelled-{index}",
-                labelled,
-                shard.match_except_controllers_cel,
-                objectSelector=build_label_object_selector(cluster_config),
             )
         )
     # The timeout must outlast any stall that leaves no gap, or a change would be lost unnoticed.

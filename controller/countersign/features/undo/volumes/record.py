@@ -15,6 +15,7 @@ from types import MappingProxyType
 from typing import TYPE_CHECKING, Final, NamedTuple
 
 from countersign.api.built_in_groups import BUILT_IN_GROUPS
+from countersign.api.history import RECORD_KEY
 from countersign.api.names import (
     ANNOTATION_DISCARD,
     ANNOTATION_REVOKED,
@@ -51,7 +52,6 @@ if TYPE_CHECKING:
     from countersign.api.retained_volumes import Volume
 
 # The keys of the ConfigMap.
-RECORD_KEY: Final = "record"
 INVENTORY_KEY: Final = "inventory"
 LOST_KEY: Final = "lost"
 OBJECTS_KEY: Final = "objects.json.gz"

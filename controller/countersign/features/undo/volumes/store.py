@@ -12,7 +12,7 @@ from http import HTTPStatus
 from typing import Final, TypeVar
 
 from countersign.api.advance_retention import LABEL_VALUE, AdvanceRetention
-from countersign.api.history import get_history_namespace
+from countersign.api.history import RECORD_KEY, get_history_namespace
 from countersign.api.names import (
     ANNOTATION_ENVIRONMENTS,
     ANNOTATION_KEPT,
@@ -30,7 +30,6 @@ from countersign.features.undo.volumes.record import (
     INVENTORY_KEY,
     LOST_KEY,
     OBJECTS_KEY,
-    RECORD_KEY,
     DeletionRecord,
     RecordedVolume,
     parse_deletion_record,

@@ -13,6 +13,7 @@ from datetime import datetime
 from functools import cached_property
 from typing import Final, NamedTuple
 
+from countersign.api.history import LABEL_NAMESPACE, LABEL_SECOND
 from countersign.api.names import ANNOTATION_ENVIRONMENTS, LABEL_HISTORY
 from countersign.cli.cluster.kubectl import KubectlClient, KubectlError
 from countersign.features.undo.cli.read.history import (
@@ -31,9 +32,7 @@ from countersign.features.undo.history.entry import (
     FORMAT,
     HEADER_KEY,
     LABEL_FINISHED,
-    LABEL_NAMESPACE,
     LABEL_RUN,
-    LABEL_SECOND,
     REACH,
     HistoryEntry,
     decompress_body,
