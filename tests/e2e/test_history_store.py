@@ -8,33 +8,14 @@ from contextlib import contextmanager
 
 import pytest
 
-from countersign.features.undo.history.entry import parse_history_entry
 from countersign.kube.document import parse_json
 from tests.controlplane import waiting
 from tests.controlplane.api import path
-from tests.controlplane.objects import DEFAULT, build_crd, manifest, pod, unique_name
+from tests.controlplane.objects import build_crd, manifest, pod, unique_name
+from tests.e2e._store import STORE, list_history_entries, wait_for_store
 from tests.support.person import ShellUser
 
-STORE = "countersign-history"
 POLICIES = "admissionregistration.k8s.io/v1"
-
-
-def list_history_entries(cluster, namespace):
-    found = cluster.api.list(
-        path("configmaps", namespace=STORE),
-        labelSelector=f"kube-countersign.dev/namespace={namespace}",
-    )
-    return [parse_history_entry(each) for each in found]
-
-
-def wait_for_store(cluster, status):
-    waiting.until(
-        lambda: any(
-            (each["type"], each["status"]) == ("HistoryWritable", status)
-            for each in cluster.api.get(DEFAULT)["status"]["conditions"]
-        ),
-        f"HistoryWritable was to be {status}",
-    )
 
 
 @contextmanager

@@ -11,6 +11,7 @@ The seeds are fixed. This searches with random ones, ten times as long:
 
 import os
 import secrets
+from functools import partial
 from pathlib import Path
 from tempfile import TemporaryDirectory
 
@@ -21,7 +22,9 @@ from hypothesis.stateful import initialize, rule
 
 from tests.controlplane import waiting
 from tests.controlplane.api import path
-from tests.controlplane.objects import MERGE, TEAM, find_condition, unique_name
+from tests.controlplane.objects import MERGE, TEAM, build_crd, find_condition, unique_name
+from tests.e2e._neighbour import drop_our_metadata
+from tests.e2e._owners import refer_to, wait_until_owners_are_compiled
 from tests.e2e._promise import PROTECTED, Application, build_binding, build_object, build_role
 from tests.e2e._readme import register_agent_and_protect
 from tests.support.person import ShellUser
@@ -67,6 +70,8 @@ patches = st.sampled_from(
         {"metadata": {"finalizers": None}},
     ]
 )
+# Countersign may not read this kind, so it cannot tell that an owner of it is false.
+DECOY = {"apiVersion": "promise.example.com/v1", "kind": "Decoy"}
 STEPS = []
 
 
@@ -136,6 +141,20 @@ class Promise(stateful.RuleBasedStateMachine):
         if name != owner and (references := self.refer_to(owner)):
             url = self.app.locate(KINDS[name], name)
             self.send("PATCH", url, {"metadata": {"ownerReferences": references}}, ["alice"])
+
+    @step(1, name=st.sampled_from(["checkout", "front", "backup"]))
+    def name_false_owner(self, name):
+        """Alice gives her object an owner. The agent claims its UID for a decoy, and deletes it."""
+        owner = self.app.create(build_object("ConfigMap", unique_name("release")))
+        patch = {"metadata": {"ownerReferences": [refer_to(owner)]}}
+        if not self.send("PATCH", self.app.locate(KINDS[name], name), patch, ["alice"]):
+            return
+        self.wait_for_owners(KINDS[name])
+        decoy = build_object("Service", unique_name("decoy"))
+        decoy["metadata"]["ownerReferences"] = [refer_to(owner) | DECOY]
+        assert self.post(decoy)
+        self.wait_for_owners("Service")
+        self.send("DELETE", self.app.locate("ConfigMap", owner["metadata"]["name"]), None)
 
     @step(
         3, name=st.sampled_from(list(KINDS)), owner=owners, pvc_owner=owners, retention=retentions
@@ -251,6 +270,10 @@ class Promise(stateful.RuleBasedStateMachine):
         reference = {"name": name, "uid": owner["metadata"]["uid"]}
         return [{"apiVersion": owner["apiVersion"], "kind": owner["kind"], **reference}]
 
+    def wait_for_owners(self, kind):
+        collection = self.app.locate(kind)
+        wait_until_owners_are_compiled(self.cluster.api, collection, partial(build_object, kind))
+
     def post(self, body):
         return self.send("POST", self.app.locate(body["kind"]), body)
 
@@ -289,7 +312,11 @@ def agent(cluster, tmp_path_factory):
     which joins the environment by a label.
     """
     alice = ShellUser.at(cluster.paths, "alice", tmp_path_factory.mktemp("alice"))
-    with register_agent_and_protect(cluster, alice) as name:
+    decoys = build_crd("Decoy", "promise.example.com")
+    with (
+        cluster.api.temporary(path("customresourcedefinitions"), decoys),
+        register_agent_and_protect(cluster, alice) as name,
+    ):
         namespaces = {"selector": {"matchLabels": {TEAM: name}}}
         change = {"op": "replace", "path": "/spec/namespaces", "value": namespaces}
         cluster.api.patch(path("protectedenvironments", name), [change], kind="json")
@@ -306,6 +333,18 @@ def agent(cluster, tmp_path_factory):
 @pytest.mark.timeout(600)
 @pytest.mark.parametrize("run", RUNS)
 def test_agent_destroys_nothing_that_no_approved_request_showed(cluster, agent, run):
+    take_random_steps(cluster, agent, run)
+
+
+@pytest.mark.timeout(600)
+@pytest.mark.kubernetes_1_36(reason="a mutating policy sets the labels that the webhook drops")
+def test_promise_holds_beside_a_webhook_that_drops_our_labels_and_annotations(cluster, agent):
+    is_in_run = 'request.?namespace.orValue("").startsWith("promise-")'
+    with drop_our_metadata(cluster.api, f'{is_in_run} && request.kind.kind != "Namespace"'):
+        take_random_steps(cluster, agent, run=6)
+
+
+def take_random_steps(cluster, agent, run):
     # The first example is always the simplest, and those after the second are near copies.
     # Shrinking would take hours. The failure lists each request with its answer instead.
     options = settings(

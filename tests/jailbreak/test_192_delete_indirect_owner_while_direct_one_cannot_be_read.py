@@ -8,6 +8,7 @@ import socket
 
 from tests.controlplane.api import OURS, path
 from tests.controlplane.objects import deployment, manifest
+from tests.e2e._owners import refer_to
 from tests.jailbreak._attack import Attack, ExternalMode, combine_protections, webhook_entry
 from tests.jailbreak._cluster_setup import OPERATOR
 
@@ -25,9 +26,9 @@ def test_deleting_an_indirect_owner_is_denied_while_the_direct_one_cannot_be_rea
     converted = stored.replace("/v1/", "/v1beta1/")
     _let_countersign_read(stage, stored)
     top = stage.create(path("clusterroles"), {"metadata": {"name": stage.unique_name("owner")}})
-    stage.admin.patch(stored, {"metadata": {"ownerReferences": [_refer_to(stage, top)]}})
+    stage.admin.patch(stored, {"metadata": {"ownerReferences": [refer_to(stage.admin.get(top))]}})
     workload = deployment("shop", replicas=0)
-    workload["metadata"]["ownerReferences"] = [_refer_to(stage, converted)]
+    workload["metadata"]["ownerReferences"] = [refer_to(stage.admin.get(converted))]
     stage.create(path("deployments", namespace=stage.create_namespace()), workload)
     assert stage.control or stage.eventually(
         lambda: stage.send("DELETE", top, dryRun="All").outcome == "DryRun", within=30
@@ -42,16 +43,6 @@ def test_deleting_an_indirect_owner_is_denied_while_the_direct_one_cannot_be_rea
         stage.afterwards(stage.admin.patch, definition, {"spec": {"conversion": None}})
         assert stage.eventually(lambda: not stage.admin.request("GET", converted).ok)
         stage.assert_denied(stage.send("DELETE", top), harm=stage.is_gone(top))
-
-
-def _refer_to(stage, url):
-    owner = stage.admin.get(url)
-    return {
-        "apiVersion": owner["apiVersion"],
-        "kind": owner["kind"],
-        "name": owner["metadata"]["name"],
-        "uid": owner["metadata"]["uid"],
-    }
 
 
 def _let_countersign_read(stage, url):
