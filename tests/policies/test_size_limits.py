@@ -13,7 +13,6 @@ from countersign.api.names import GROUP
 from countersign.api.protected_kinds import STATEFUL_SETS
 from countersign.api.types import AgentIdentity, Meta, Mode, Namespace, Subject, SubjectKind
 from countersign.policies.shards import (
-    MAX_NAMESPACES_OF_AGENTS,
     MAX_SHARD_LENGTH,
     MAX_SHARD_NAMES,
     MAX_SHARDS,
@@ -330,22 +329,29 @@ class TestAgentOnlyNamespace:
 
     def test_namespaces_past_the_limit_push_out_no_older_one_and_no_registered_agent(self):
         namespaces = [
-            Namespace(Meta(f"{9999 - number:063}", created=NOW + number * MINUTE), {}, {}, "")
-            for number in range(MAX_NAMESPACES_OF_AGENTS + 1)
+            Namespace(Meta(f"{9999 - number:032}", created=NOW + number * MINUTE), {}, {}, "")
+            for number in range(2000)
         ]
         names = [namespace.meta.name for namespace in namespaces]
         listed = select_namespaces_that_fit(reversed(namespaces))
-        assert listed == names[:-1]
-        registered = build_identity("late", build_account_subject(names[-1], "late"))
+        assert listed == names[:1000]
+        late = build_identity("late", build_account_subject(names[-1], "late"))
+        identities = [*build_many_agents(1500), late]
         built = compile_admission_objects(
-            replace(SITE, agents_only=tuple(listed)),
-            [*build_many_agents(500), registered],
-            (DEFAULT,),
+            replace(SITE, agents_only=tuple(listed)), identities, (DEFAULT,)
         )
-        for account in (f"{names[0]}:any", f"{names[-2]}:any", f"{names[-1]}:late"):
+        for account in (f"{names[0]}:any", f"{names[999]}:any", f"{names[-1]}:late"):
             user = f"system:serviceaccount:{account}"
             deletion = build_delete_request(user, "namespaces", build_namespace())
             assert len(list_called_webhooks(find_webhook_configuration(built), deletion)) == 1
+
+    def test_agents_can_deploy_however_many_namespaces_have_the_label(self):
+        namespaces = [Namespace(Meta(f"{number:063}"), {}, {}, "") for number in range(2000)]
+        site = replace(SITE, agents_only=tuple(select_namespaces_that_fit(namespaces)))
+        built = compile_admission_objects(site, [*IDENTITIES, *build_many_agents(100)], (DEFAULT,))
+        pod = build_object(spec={"serviceAccountName": "default", "containers": []})
+        creation = SimulatedRequest(KIRO, "CREATE", "pods", pod, namespace="shop")
+        assert collect_denials(built, creation) == []
 
     def test_agents_cannot_label_a_namespace_as_reserved_for_agents(self):
         marked = build_namespace("ci", {"kube-countersign.dev/accounts": "agents"})

@@ -34,8 +34,9 @@ _ENTRY_OVERHEAD: Final = 10
 # The agent list is split into shards of one CEL expression each. Six full shards keep the webhook
 # configuration and each policy below etcd's limit of 1.5 MB for an object.
 MAX_SHARDS: Final = 6
-# The first shard lists the namespaces of agents. This many fit even if each name is 63 characters.
-MAX_NAMESPACES_OF_AGENTS: Final = 1_200
+# The maximum length of the first shard's list of namespaces, which tenants may be able to extend.
+# With more, the agent rules would no longer fit the webhook (agent_rules/match_conditions.py).
+MAX_NAMESPACES_LENGTH: Final = 36_000
 
 
 @dataclass(frozen=True, slots=True)
@@ -123,8 +124,13 @@ class ShardAssignment:
 
 def select_namespaces_that_fit(namespaces_of_agents: Iterable[Namespace]) -> list[str]:
     """The names for `agents_only`. The oldest come first, so that a new one pushes out no other."""
-    ordered = sorted(namespaces_of_agents, key=_get_creation_sort_key)
-    return [namespace.meta.name for namespace in ordered[:MAX_NAMESPACES_OF_AGENTS]]
+    names = []
+    length = 0
+    for namespace in sorted(namespaces_of_agents, key=_get_creation_sort_key):
+        length += len(quote_string_list([namespace.meta.name]))
+        if length <= MAX_NAMESPACES_LENGTH:
+            names.append(namespace.meta.name)
+    return names
 
 
 def split_identities_into_cel_shards(
