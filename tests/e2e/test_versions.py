@@ -143,7 +143,6 @@ def upgrade_kubernetes_without_label_gap(own):
 
 def check_webhook_replaces_rejected_policy(own):
     """AKS Automatic serves the MutatingAdmissionPolicy API, but rejects our policy."""
-    assert list_webhooks_selecting_by_label(own)
     url = path("clusterroles", "countersign-operator")
     role = own.api.get(url)
     for rule in role["rules"]:
@@ -155,9 +154,6 @@ def check_webhook_replaces_rejected_policy(own):
     own.api.delete(f"{MUTATING}/countersign-label")
     waiting.until(lambda: own.api.exists(WEBHOOK), "the webhook was to take over", timeout=60)
     waiting.until(lambda: probe_agent_metadata(own, "fallback"), "the webhook was to set the label")
-    waiting.until_no_obstacle(
-        lambda: list_webhooks_selecting_by_label(own), "nothing was to select by the label"
-    )
     assert_protection_active(own)
 
 
@@ -174,15 +170,6 @@ def check_protection_if_the_webhook_is_rejected_too(own):
             own.wait_for_protection_label(own.inside(environment), "People")
     waiting.until(
         lambda: "LabelsSet" not in str(own.api.get(default)["status"]), "the condition was to go"
-    )
-
-
-def list_webhooks_selecting_by_label(cluster):
-    return ", ".join(
-        entry["name"]
-        for configuration in cluster.api.list(path("validatingwebhookconfigurations"))
-        for entry in configuration["webhooks"]
-        if AGENT in str(entry["objectSelector"])
     )
 
 

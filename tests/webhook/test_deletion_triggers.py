@@ -22,7 +22,7 @@ from tests.agent_rules._escalating import (
     assert_allowed_everywhere,
     build_labelled_request,
 )
-from tests.features.undo.history._recorded import HistoryHarness
+from tests.features.undo.history._recorded import APPROVED, HistoryHarness
 from tests.features.undo.volumes._retaining import (
     DAY,
     create_bound_pvc,
@@ -123,7 +123,7 @@ def test_namespace_waits_until_the_history_would_record_its_objects():
     assert story.sign(name).allowed
     asked = build_update(story, "namespaces", "payments", TRACKED)
     request = story.world.snapshot().requests[name]
-    assert not asyncio.run(harness.recorder.record_approved_deletion(asked, request))
+    assert not asyncio.run(harness.recorder.record_approved_deletion(asked, request, APPROVED))
 
 
 def test_reviewers_read_what_follows_and_what_changes(story):

@@ -59,39 +59,36 @@ async def answer_allow(
         denied = await deny_if_scale_to_zero_deletes_pvcs(admission, facts)
         if denied:
             return denied
-    if evaluation.needs_retention:
-        unretained = evaluation.live_read.unretained_volumes
-        denied = await _record_deletion_or_deny(admission, facts, verdict, unretained)
-        if denied:
-            return denied
     answer = build_allow(admission.request, facts.snapshot, verdict, evaluation.findings.warnings)
     if answer.reason is Reason.AUDIT:
         losses = _serialize_losses(get_losses(facts))
-        return add_log_fields(answer, {"losses": losses}, {})
-    return answer
+        answer = add_log_fields(answer, {"losses": losses}, {})
+    if not evaluation.needs_retention:
+        return answer
+    if unretained := evaluation.live_read.unretained_volumes:
+        return deny_until_retained(admission, facts, verdict, unretained)
+    return await _record_deletion_or_deny(admission, facts, verdict, answer)
 
 
 async def _record_deletion_or_deny(
-    admission: Admission, facts: DecisionFacts, verdict: AllowVerdict, unretained: Sequence[str]
-) -> AdmissionAnswer | None:
-    """Record an approved deletion in the history. Returns None if the deletion may begin.
+    admission: Admission, facts: DecisionFacts, verdict: AllowVerdict, allow: AdmissionAnswer
+) -> AdmissionAnswer:
+    """Record an approved deletion in the history. Returns `allow` if the deletion may begin.
 
-    Returns a denial while volumes are `unretained`, or the history is not ready or is unwritable.
+    Returns a denial while the history is not ready or is unwritable.
     """
     request = admission.request
     history = admission.dependencies.history
     approved = verdict.change_request
+    if history is None:
+        return allow
     try:
-        may_begin = not unretained
-        if may_begin and history is not None:
-            may_begin = await history.record_approved_deletion(request, approved)
+        recorded = await history.record_approved_deletion(request, approved, allow)
     except StoreUnwritableError as error:
         context = build_denial_context(request, facts)
         answer = denial.deny_because_history_is_unwritable(context, approved, str(error))
         return _annotate_as_not_retained(admission, facts, verdict, answer)
-    if may_begin:
-        return None
-    return deny_until_retained(admission, facts, verdict, unretained)
+    return recorded or deny_until_retained(admission, facts, verdict)
 
 
 def deny_until_retained(

@@ -56,11 +56,11 @@ class DeletionRecorder(Protocol):
         """
 
     async def record_approved_deletion(
-        self, request: Request, approved_request: ChangeRequest | None
-    ) -> bool:
-        """Record an approved deletion. False if it must not begin yet.
+        self, request: Request, approved_request: ChangeRequest | None, allow: AdmissionAnswer
+    ) -> AdmissionAnswer | None:
+        """Record an approved deletion. Return `allow`, or None if it must not begin yet.
 
-        Own work, which has no `approved_request`, and dry runs return True without a record.
+        Own work, which has no `approved_request`, and dry runs are allowed without a record.
 
         Raises StoreUnwritableError if reviewers were told that the deletion can be undone, and the
         history cannot be written.

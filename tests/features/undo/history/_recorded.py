@@ -6,6 +6,7 @@ from datetime import timedelta
 
 from countersign.cli.cluster.kubectl import KubectlError
 from countersign.decision.request import Operation, Request
+from countersign.decision.response import AdmissionAnswer, Reason
 from countersign.features.undo.cli.plan.objects import plan_undo
 from countersign.features.undo.cli.read.history import EVERYTHING
 from countersign.features.undo.cli.read.history_reader import HistoryReader
@@ -19,6 +20,7 @@ from tests.support.replicas import WebhookScenario
 from tests.support.world import build_api_path
 
 STORE = "countersign-history"
+APPROVED = AdmissionAnswer(allowed=True, reason=Reason.APPROVED)
 COLLECTOR = "system:serviceaccount:kube-system:namespace-controller"
 _GROUPS = {
     "applications": "argoproj.io",

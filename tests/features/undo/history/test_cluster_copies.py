@@ -30,7 +30,7 @@ from tests.features.undo.history._always import (
     list_entries,
     record,
 )
-from tests.features.undo.history._recorded import STORE, HistoryHarness
+from tests.features.undo.history._recorded import APPROVED, STORE, HistoryHarness
 from tests.policies._hardened import SITE, build_request
 from tests.support.admission import list_called_webhooks
 from tests.support.objects import KIRO, MINUTE
@@ -311,7 +311,7 @@ def test_approved_deletion_copies_the_objects_without_the_setting(harness):
 
     async def send():
         [approved] = harness.world.list_change_requests()
-        assert await harness.recorder.record_approved_deletion(request, approved)
+        assert await harness.recorder.record_approved_deletion(request, approved, APPROVED)
         await harness.drain()
 
     asyncio.run(send())

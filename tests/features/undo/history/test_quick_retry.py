@@ -5,7 +5,7 @@ import asyncio
 import pytest
 
 from countersign.decision.response import Reason
-from tests.features.undo.history._recorded import HistoryHarness
+from tests.features.undo.history._recorded import APPROVED, HistoryHarness
 from tests.features.undo.volumes._retaining import reconcile_with_retention
 from tests.support.objects import KIRO, build_user_info
 from tests.support.operator import OperatorHarness
@@ -35,7 +35,7 @@ def test_deletion_waits_until_the_operator_has_written_its_record(harness, appro
 
 
 def test_deletion_without_the_operator_is_recorded_as_approved(harness, approved):
-    assert asyncio.run(harness.recorder.record_approved_deletion(*approved))
+    assert asyncio.run(harness.recorder.record_approved_deletion(*approved, APPROVED))
     assert [change.entry.is_approved for change in harness.changes()] == [True]
 
 

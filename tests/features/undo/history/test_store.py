@@ -22,7 +22,7 @@ from countersign.features.undo.history.entry import (
 )
 from countersign.policies.objects import ClusterConfig, get_collection_path
 from countersign.webhook.app import _require_secret_path
-from tests.features.undo.history._recorded import COLLECTOR, STORE, HistoryHarness
+from tests.features.undo.history._recorded import APPROVED, COLLECTOR, STORE, HistoryHarness
 from tests.features.undo.volumes._retaining import (
     DAY,
     annotate_retention_record,
@@ -240,12 +240,10 @@ def test_approved_deletion_waits_until_the_history_webhook_is_configured_to_reco
         ]
 
     def is_deletion_allowed():
-        return asyncio.run(
-            harness.recorder.record_approved_deletion(
-                world.build_deletion_request(KIRO_USER, "namespaces", "payments"),
-                world.list_change_requests()[0],
-            )
-        )
+        deletion = world.build_deletion_request(KIRO_USER, "namespaces", "payments")
+        request = world.list_change_requests()[0]
+        answer = asyncio.run(harness.recorder.record_approved_deletion(deletion, request, APPROVED))
+        return answer is not None
 
     assert list_covered_namespaces() == []
     request_and_approve_deletion(harness.story)

@@ -6,7 +6,9 @@ from datetime import timedelta
 
 import pytest
 
+from countersign.api.history import METADATA_DROPPED
 from countersign.api.sentences import parse_data_retention_message
+from countersign.cli.commands.doctor.setup import FindingState
 from countersign.features.undo.cli.history_health import check_history_writable
 from countersign.features.undo.history.approved_deletions import ApprovedDeletionScope
 from countersign.features.undo.history.entry import HistoryEntry, ObjectLocation
@@ -157,6 +159,17 @@ def test_status_condition_and_doctor_command_quote_the_history_write_error(harne
     assert findings() == []
 
 
+@pytest.mark.parametrize(
+    ("error", "state"),
+    [(POLICY, FindingState.CHECK), (ApiError(422, METADATA_DROPPED), FindingState.FAILED)],
+)
+def test_doctor_fails_only_if_another_webhook_rewrites_the_entries(harness, operator, error, state):
+    operator.api.failing[build_write_call("configmaps")] = error
+    operator.reconcile_once(operator.health)
+    [finding] = check_history_writable(harness.world.list_objects("protectedenvironments"), STORE)
+    assert finding.state is state
+
+
 @pytest.mark.parametrize("is_noticed", [True, False])
 def test_deletion_approved_as_restorable_is_denied_while_the_history_cannot_be_written(
     harness, operator, is_noticed
@@ -182,7 +195,8 @@ def test_deletion_approved_as_unrecoverable_does_not_wait_for_a_writable_history
     assert not parse_data_retention_message(
         reconcile_with_retention(operator, after=SOON)["kept"]
     ).objects
-    assert harness.story.delete().allowed
+    answer = harness.story.delete()
+    assert (answer.allowed, "cannot be undone" in str(answer.warnings)) == (True, True)
     assert (
         parse_json(get_retention_record(harness.world, request)["data"]["record"])["history"][
             "promised"
@@ -202,7 +216,8 @@ def test_pvc_deletion_does_not_need_the_history_store(harness, operator):
     block_store(harness, operator, "configmaps")
     harness.story.sign(harness.world.list_change_requests()[0].meta.name, "bob")
     reconcile_with_retention(operator, after=SOON)
-    assert harness.story.main.ask(deletion).allowed
+    answer = harness.story.main.ask(deletion)
+    assert (answer.allowed, answer.warnings) == (True, ())
 
 
 @pytest.mark.parametrize("by", [COLLECTOR, FLUX])

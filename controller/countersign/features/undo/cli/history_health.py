@@ -3,6 +3,7 @@
 from collections.abc import Iterator, Sequence
 from typing import Final
 
+from countersign.api.history import METADATA_DROPPED
 from countersign.api.names import API_ROOT, DEFAULT_ENVIRONMENT
 from countersign.api.retention import HISTORY_WRITABLE
 from countersign.api.views import read_environment
@@ -39,13 +40,17 @@ def read_history_write_error(cluster: KubectlClient) -> str:
 def check_history_writable(
     environments: Sequence[JsonObject], history_namespace: str
 ) -> Iterator[Finding]:
-    """Yields a finding for `doctor` if the operator's latest test write has failed."""
+    """Yields a finding for `doctor` if the operator's latest test write has failed.
+
+    A quota or an outage may pass, and gets a warning. Another webhook that rewrites the history's
+    entries does not, and fails the check.
+    """
     for environment in environments:
         if get_name(environment) != DEFAULT_ENVIRONMENT:
             continue
         if message := _get_history_write_error(environment):
             yield Finding(
-                FindingState.CHECK,
+                FindingState.FAILED if METADATA_DROPPED in message else FindingState.CHECK,
                 message,
                 f"exempt Countersign and its namespace {history_namespace} "
                 "from the policy or quota named above.",

@@ -11,7 +11,7 @@ from typing import Final, TypeGuard
 from countersign.api.history import get_history_namespace
 from countersign.api.names import API_VERSION, LABEL_ASIDE
 from countersign.api.outcomes import Outcome
-from countersign.api.protected_kinds import NAMESPACES
+from countersign.api.protected_kinds import NAMESPACES, PVCS
 from countersign.api.retention import HISTORY_WRITABLE, NEVER_PROMISED
 from countersign.api.status import (
     read_change_request_progress,
@@ -100,10 +100,7 @@ class HistoryRecorder:
             result = await self._record_without_denying(request)
         if isinstance(result, AdmissionAnswer):
             return result
-        if not result:  # Otherwise it is the text that says why the write has no copy.
-            return allow
-        warning = f"countersign: this change cannot be undone: {result}"
-        return replace(allow, warnings=(*allow.warnings, warning))
+        return _warn_if_lost(allow, result)
 
     async def record_decided_write(
         self, request: Request, allow: AdmissionAnswer
@@ -145,19 +142,19 @@ class HistoryRecorder:
         return True
 
     async def record_approved_deletion(
-        self, request: Request, approved_request: ChangeRequest | None
-    ) -> bool:
+        self, request: Request, approved_request: ChangeRequest | None, allow: AdmissionAnswer
+    ) -> AdmissionAnswer | None:
         """Record a deletion that /validate is about to allow.
 
-        Return False if the API servers do not yet send the cascading deletions to the history
-        webhook. Raises StoreUnwritableError if reviewers were promised a history that cannot be
-        written now.
+        Return `allow`, with a warning added if the deletion cannot be undone. Return None if the
+        API servers do not yet send the cascading deletions to the history webhook. Raises
+        StoreUnwritableError if reviewers were promised a history that cannot be written now.
         """
         if not _is_approved_non_dry_run_deletion(approved_request, request):
-            return True
+            return allow
         status = await self._fetch_change_request_status(approved_request)
         if not _will_cascade_be_recorded(approved_request, status):
-            return False
+            return None
         is_promised = _were_reviewers_told_undo_is_possible(status)
         # The cascading deletion may include Secrets, so test that the history can store Secrets
         # too, although the deleted object itself is recorded in a ConfigMap.
@@ -171,19 +168,18 @@ class HistoryRecorder:
             )
         ):
             raise StoreUnwritableError(str(fault))
-        if request.operation is Operation.DELETE:
-            await self._record_change(
-                request, is_approved=True, reviewers_expect_restore=is_promised
-            )
-        elif request.kind == NAMESPACES:
+        if request.operation is not Operation.DELETE:
+            if request.kind != NAMESPACES:
+                return allow
             # This is an approved update that makes another tool, such as Argo CD, delete the
             # Namespace. The history webhook will not see that deletion, so record it now. The entry
             # only counts once the namespace is gone.
-            deletion = replace(request, operation=Operation.DELETE, object=None)
-            await self._record_change(
-                deletion, is_approved=True, reviewers_expect_restore=is_promised
-            )
-        return True
+            request = replace(request, operation=Operation.DELETE, object=None)
+        why_lost = await self._record_change(
+            request, is_approved=True, reviewers_expect_restore=is_promised
+        )
+        # `undo` restores a PVC from the deletion record, and needs no entry for it.
+        return allow if request.kind == PVCS else _warn_if_lost(allow, why_lost)
 
     async def _is_prepared(self, approved_request: ChangeRequest) -> bool:
         status = await self._fetch_change_request_status(approved_request)
@@ -317,6 +313,13 @@ class HistoryRecorder:
         if is_uninstalling and not _is_put_aside(request, snapshot):
             return ""
         return failure.description
+
+
+def _warn_if_lost(allow: AdmissionAnswer, why_lost: str) -> AdmissionAnswer:
+    if not why_lost:
+        return allow
+    warning = f"countersign: this change cannot be undone: {why_lost}"
+    return replace(allow, warnings=(*allow.warnings, warning))
 
 
 def _has_retention_period(request: Request, snapshot: Snapshot) -> bool:
