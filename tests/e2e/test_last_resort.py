@@ -45,7 +45,10 @@ def test_emergency_shutoff_unblocks_everybody_and_helm_can_then_restore_or_unins
             if beside != "operator":
                 own.stop_operator()
             assert "failed calling webhook" in own.delete_namespace(held, stuck).message
-            own.delete("rogue", path("clusterroles", "countersign-operator")).refused()
+            # The API server loads a new policy up to a second later than a new webhook.
+            role = path("clusterroles", "countersign-operator")
+            waiting.until_denied(lambda: own.delete("rogue", role, dry_run=True), "the deletion")
+            own.delete("rogue", role).refused()
             _life.run_documented_commands(
                 own, "alice", "docs/operations/break-glass.md", section="Turn Countersign off"
             )
