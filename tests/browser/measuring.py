@@ -8,6 +8,12 @@ from playwright.sync_api import Page
 
 from tests.browser.people import DESK, PHONE
 
+# `wait_for_function` polls with `eval`, which the pages' Content Security Policy forbids.
+_WAIT_FOR_FIRST_PAINT = """new Promise(resolve => new PerformanceObserver(entries => {
+    const [paint] = entries.getEntriesByName('first-contentful-paint');
+    if (paint) resolve(paint.startTime);
+}).observe({type: 'paint', buffered: true}))"""
+
 
 @dataclass(frozen=True)
 class PageLoadMetrics:
@@ -22,9 +28,7 @@ class PageLoadMetrics:
 
 def measure_page_load(page: Page) -> PageLoadMetrics:
     """Returns the load metrics of the page that is currently open."""
-    paint = page.wait_for_function(
-        "performance.getEntriesByName('first-contentful-paint')[0]?.startTime"
-    ).json_value()
+    paint = page.evaluate(_WAIT_FOR_FIRST_PAINT)
     transferred = page.evaluate(
         "['navigation', 'resource'].flatMap(kind => performance.getEntriesByType(kind)).reduce((sum, entry) => sum + entry.transferSize, 0)"
     )

@@ -53,12 +53,13 @@ SIGN = """async ([host, challenge]) => {
 
 class _Page(BaseHTTPRequestHandler):
     def do_GET(self) -> None:
+        body = b"<!doctype html><body>" if self.path == "/blank" else PAGE
         self.send_response(200)
         self.send_header("Content-Type", "text/html")
         self.send_header("Content-Security-Policy", "default-src 'none'")
-        self.send_header("Content-Length", str(len(PAGE)))
+        self.send_header("Content-Length", str(len(body)))
         self.end_headers()
-        self.wfile.write(PAGE)
+        self.wfile.write(body)
 
     def log_message(self, *_: object) -> None:
         pass
@@ -154,6 +155,13 @@ def test_harness_measures_page_size_and_accessibility_and_takes_screenshots(
         file.name: struct.unpack(">II", file.read_bytes()[16:24]) for file in tmp_path.iterdir()
     }
     assert sizes == {"sign-phone.png": (390, 844), "sign-desk.png": (1280, 800)}
+
+
+def test_first_paint_is_awaited_despite_the_content_security_policy(person) -> None:
+    page = person().page
+    page.goto(f"{URL}blank")
+    page.evaluate("setTimeout(() => document.body.append('Sign'), 300)")
+    assert measure_page_load(page).first_paint >= 300
 
 
 def test_missing_chromium_error_says_how_to_install_it(monkeypatch: pytest.MonkeyPatch) -> None:

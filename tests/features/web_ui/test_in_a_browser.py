@@ -32,7 +32,7 @@ def test_result_of_an_approval_is_visible_and_receives_focus(site, dora):
     dora.authenticator.set_user_verified(True)
     page.keyboard.press("Enter")
     page.get_by_text("Approved by dora.").wait_for()
-    page.wait_for_function(f"{FOCUSED}.textContent === 'Approved by dora.'")
+    expect(page.locator(":focus")).to_have_text("Approved by dora.")
     assert page.locator(STATUS).evaluate(IN_SIGHT)
     assert "Pending" not in page.locator(".heading").text_content()
     assert find_accessibility_violations(page) == []
