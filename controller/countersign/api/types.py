@@ -436,6 +436,8 @@ class Losses:
     """
     creator_sources: frozenset[Target] = field(default=frozenset(), compare=False)
     """The lost objects, and the owners and StatefulSets from which they have their `creators`."""
+    is_uncertain: bool = field(default=False, compare=False)
+    """Whether an owner could not be read, so that `volumes` may be too high."""
 
     def exceed(self, approved: "Losses") -> bool:
         """Whether there is a new dependent, or a higher count. Unknown volumes count as zero."""
@@ -485,7 +487,9 @@ class ChangeRequest:
     statement: str | None = ""
     """The stored statement. The cache sets it to None if the other fields give the same text."""
     executed: bool = False
-    """Whether the status says `Executed`. That ends the round, unless the operation is DELETE."""
+    """Whether the status says `Executed`."""
+    rejected: bool = False
+    """Whether the status says `Rejected`."""
     undone: bool = False
     """Whether the status says that people have undone the change. That ends the round."""
     expiry_reason: str = ""

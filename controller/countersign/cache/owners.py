@@ -321,4 +321,5 @@ async def find_owned_pvcs(
         dependents=Dependents(tuple(dependents)),
         namespaces=tuple(sorted(touched | unclear_namespaces)),
         is_confirmed_owner=target.uid in owners,
+        is_uncertain=bool(unclear_namespaces),
     )

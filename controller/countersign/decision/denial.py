@@ -532,7 +532,7 @@ def _format_kind_and_name(target: Target) -> str:
         return f'the Pod Security labels of namespace "{target.name}"'
     if target.is_write_access:
         return f'namespace "{target.name}"'
-    kind = target.resource
+    kind = "Secret" if target.resource == "secrets/erase" else target.resource
     if row := KINDS.get(target.kind):
         kind = _KIND_NAMES.get(row.display_name, row.display_name)
     name = f"{target.namespace}/{target.name}" if target.namespace else target.name

@@ -20,11 +20,15 @@ from countersign.decision.open_requests import (
     find_current_environments,
 )
 from countersign.decision.queues import build_requester_queue_key
-from countersign.decision.quorum import RequestPhase, RequestState, evaluate_change_request
+from countersign.decision.quorum import (
+    RequestPhase,
+    RequestState,
+    evaluate_change_request,
+    find_later_round,
+)
 from countersign.decision.request import Operation, Request
 from countersign.decision.snapshot import Snapshot
 from countersign.kube.document import JsonObject, get_list, get_mapping, get_string, get_string_map
-from countersign.signatures.statement import compute_act_digest
 
 _BLOCK_DURATION: Final = timedelta(hours=1)
 _POD_REPLACING_KINDS: Final = (
@@ -114,7 +118,7 @@ def _find_block(
     else:
         return None
     until = (ended_at or now) + _BLOCK_DURATION
-    if now >= until or _is_superseded_by_newer_request(request, snapshot):
+    if now >= until or find_later_round(request, snapshot):
         return None
     return FollowUpBlock(request, until, rejected=rejection is not None)
 
@@ -134,12 +138,6 @@ def _is_request_still_relevant(
     made, asked = namespace.meta.created, request.meta.created
     return not (made and asked and asked < made) and not explain_why_approval_is_no_longer_needed(
         request, snapshot
-    )
-
-
-def _is_superseded_by_newer_request(request: ChangeRequest, snapshot: Snapshot) -> bool:
-    return any(
-        each.round > request.round for each in snapshot.rounds.get(compute_act_digest(request), ())
     )
 
 

@@ -12,7 +12,6 @@ from dataclasses import dataclass
 from datetime import datetime
 from typing import Final
 
-from countersign.api.names import REASON_TARGET_CHANGED
 from countersign.api.types import ChangeRequest, Requester
 from countersign.decision.open_requests import explain_why_approval_is_no_longer_needed
 from countersign.decision.queues import (
@@ -110,7 +109,7 @@ def _is_obsolete(request: ChangeRequest, snapshot: Snapshot, deleted_uids: Colle
     """Whether nobody has to review the change request any more."""
     if request.target.uid in deleted_uids:
         return True
-    if request.withdrawn_by or request.expiry_reason == REASON_TARGET_CHANGED:
+    if request.withdrawn_by or request.expiry_reason:
         return True
     return bool(explain_why_approval_is_no_longer_needed(request, snapshot))
 
@@ -118,7 +117,7 @@ def _is_obsolete(request: ChangeRequest, snapshot: Snapshot, deleted_uids: Colle
 def _is_pending(request: ChangeRequest, snapshot: Snapshot, now: datetime) -> bool:
     """Whether the change request counts as pending.
 
-    To save time, one without any Approval is not evaluated. If it was withdrawn, `_is_obsolete`
+    To save time, one without any Approval is not evaluated. If it has ended, `_is_obsolete`
     discounts it.
     """
     if request.meta.name not in snapshot.approvals:

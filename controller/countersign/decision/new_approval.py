@@ -14,13 +14,13 @@ from countersign.decision.confirmation import (
     find_confirmer_of_request,
     is_key_type_accepted,
 )
-from countersign.decision.decide import find_latest_change_request
 from countersign.decision.open_requests import find_current_environments
 from countersign.decision.quorum import (
     MAX_APPROVALS,
     RequestPhase,
     RequestState,
     evaluate_change_request,
+    find_later_round,
 )
 from countersign.decision.request import UserInfo
 from countersign.decision.snapshot import Snapshot
@@ -35,7 +35,6 @@ from countersign.decision.votes import (
 )
 from countersign.signatures import diagnosis
 from countersign.signatures.ssh_signature import SignatureFault, parse_signature
-from countersign.signatures.statement import compute_act_digest
 
 
 def validate_new_approval(
@@ -106,16 +105,15 @@ def _explain_bad_signature(approval: Approval, request: ChangeRequest, snapshot:
 
 
 def _check_still_open(request: ChangeRequest, state: RequestState, snapshot: Snapshot) -> None:
+    if later := find_later_round(request, snapshot):
+        raise ApprovalRefused(
+            ApprovalFault.ENDED,
+            f"The change request {request.meta.name} has ended. Review the one that replaces it: {later.meta.name}.",
+        )
     if state.phase in (RequestPhase.REJECTED, RequestPhase.ENDED):
         raise ApprovalRefused(
             ApprovalFault.ENDED,
             f"The change request {request.meta.name} has ended: {state.why}. If the change is still needed, its requester must run the command again, which creates a new change request.",
-        )
-    latest = find_latest_change_request(compute_act_digest(request), snapshot)
-    if latest is not None and latest.round > request.round:
-        raise ApprovalRefused(
-            ApprovalFault.ENDED,
-            f"The change request {request.meta.name} has ended. Review the one that replaces it: {latest.meta.name}.",
         )
 
 

@@ -13,7 +13,7 @@ from datetime import datetime, timedelta
 from enum import StrEnum
 from typing import Final, NamedTuple
 
-from countersign.api.names import CLOUD_LOGIN_RESOURCE, REASON_TARGET_CHANGED
+from countersign.api.names import CLOUD_LOGIN_RESOURCE, REASON_NOT_NEEDED, REASON_TARGET_CHANGED
 from countersign.api.outcomes import ReviewerVerdict
 from countersign.api.shortfalls import Shortfall
 from countersign.api.types import (
@@ -40,6 +40,7 @@ from countersign.decision.votes import (
 )
 from countersign.kube.durations import render_duration
 from countersign.kube.times import format_time
+from countersign.signatures.statement import compute_act_digest
 
 MAX_ACCESS: Final = timedelta(hours=1)
 MAX_APPROVALS: Final = 1000
@@ -166,38 +167,72 @@ def evaluate_change_request(
 
     `environments` are those that apply now, and `who` sends the admission request now. `losses`
     is None if they were not recounted.
+
+    The status can end a request, but never approve one (invariant 15).
     """
     tally = count_approvals(request, snapshot, environments=environments, who=who, now=now)
-
-    def end(why: str) -> RequestState:
-        return RequestState(RequestPhase.ENDED, tally, why)
 
     if tally.rejection is not None:
         was_open = request.target.is_write_access and tally.quorum_at is not None
         why = f"{tally.rejection.reviewer} {'ended the access' if was_open else 'rejected it'}"
         return RequestState(RequestPhase.REJECTED, tally, why, was_access_open=was_open)
-    if request.withdrawn_by:
-        return end(f"it was withdrawn by {request.withdrawn_by}")
-    if request.expiry_reason == REASON_TARGET_CHANGED:
-        return end("its target object was changed")
-    if request.undone:
-        return end("the change was undone")
-    # A deletion's approval outlasts its first use: it names one UID, and a namespace's approval
-    # must go on covering its contents.
-    if request.executed and request.operation != Operation.DELETE:
-        return end("the change was made")
-    if losses is not None and losses.exceed(request.losses):
-        return end("the deletion would now destroy more than was approved")
-    if request.target.is_write_access and tally.usable_until and now >= tally.usable_until:
-        return end(f"its access ended at {format_time(tally.usable_until)}")
-    if now >= request.expires_at:
-        return end(f"it expired at {format_time(request.expires_at)}")
+    if request.rejected:  # The cache can get the status before the Approval that it reports.
+        return RequestState(RequestPhase.REJECTED, tally, "a reviewer rejected it")
+    if why := _explain_end(request, tally, snapshot, now, losses):
+        return RequestState(RequestPhase.ENDED, tally, why)
     if tally.usable_until is None:
         shorter = _describe_shorter_access(request, snapshot, tally, now)
         return RequestState(RequestPhase.PENDING, tally, shorter_access=shorter)
-    if now >= tally.usable_until:
-        return end(f"it was approved, but not used before {format_time(tally.usable_until)}")
     return RequestState(RequestPhase.USABLE, tally)
+
+
+def _explain_end(
+    request: ChangeRequest,
+    tally: ApprovalTally,
+    snapshot: Snapshot,
+    now: datetime,
+    losses: Losses | None,
+) -> str:
+    """Why a request that nobody has rejected has ended, or "" if it has not."""
+    if request.withdrawn_by:
+        return f"it was withdrawn by {request.withdrawn_by}"
+    if request.expiry_reason == REASON_TARGET_CHANGED:
+        return "its target object was changed"
+    if request.undone:
+        return "the change was undone"
+    # A deletion's approval outlasts its first use: it names one UID, and a namespace's approval
+    # must go on covering its contents.
+    is_valid = tally.usable_until is not None and now < tally.usable_until
+    if request.executed and not (request.operation == Operation.DELETE and is_valid):
+        return "the change was made"
+    if losses is not None and losses.exceed(request.losses):
+        return "the deletion would now destroy more than was approved"
+    # We do not see whether access is used.
+    if request.target.is_access and tally.usable_until and not is_valid:
+        return f"its access ended at {format_time(tally.usable_until)}"
+    if now >= request.expires_at:
+        return f"it expired at {format_time(request.expires_at)}"
+    if tally.usable_until and not is_valid:
+        return f"it was approved, but not used before {format_time(tally.usable_until)}"
+    if request.expiry_reason and not _may_wait_again(request, tally):
+        return f"it expired at {format_time(request.expired_at or now)}"
+    if later := find_later_round(request, snapshot):
+        return f"it was replaced by {later.meta.name}"
+    return ""
+
+
+def _may_wait_again(request: ChangeRequest, tally: ApprovalTally) -> bool:
+    """Whether an expired request ended only because it needed no approval, before it had any."""
+    if request.expiry_reason != REASON_NOT_NEEDED or request.target.is_write_access:
+        return False
+    return not (tally.quorum_at and request.expired_at and tally.quorum_at <= request.expired_at)
+
+
+def find_later_round(request: ChangeRequest, snapshot: Snapshot) -> ChangeRequest | None:
+    """The latest change request for the same act, unless that is `request` itself."""
+    rounds = snapshot.rounds.get(compute_act_digest(request), ())
+    later = [each for each in rounds if each.round > request.round]
+    return max(later, key=lambda each: each.round, default=None)
 
 
 def count_approvals(

@@ -19,13 +19,13 @@ from typing import Final
 
 from countersign.api.digests import compute_deletion_digest, hash_canonical_json
 from countersign.api.protected_kinds import CONFIG_KINDS, SCALABLE_KINDS
-from countersign.api.types import Change, ChangeRequest
+from countersign.api.types import Change, ChangeRequest, Target
 from countersign.decision.classify import Deletion, is_scale_to_zero
 from countersign.decision.queues import build_requester_queue_key
 from countersign.decision.request import Operation, Request
 from countersign.decision.snapshot import Snapshot
 from countersign.decision.votes import ApprovalFault, ApprovalRefused
-from countersign.kube.document import JsonObject, get_mapping, get_uid
+from countersign.kube.document import JsonObject, get_mapping, get_uid, is_terminating
 
 _ZERO_REPLICAS_DIGEST: Final = f"sha256:{hash_canonical_json({'spec': {'replicas': 0}})}"
 
@@ -74,7 +74,9 @@ def matches_live_target(change_request: ChangeRequest, live: JsonObject) -> bool
     digest = change_request.change.old
     if change_request.is_scale_to_zero:
         return digest == _compute_deletion_digest_with_replicas(live, 0)
-    if digest == compute_deletion_digest(live):
+    if digest == compute_deletion_digest(
+        live, generation=change_request.target.kind in CONFIG_KINDS
+    ):
         return True
     recorded = change_request.change.replicas
     if change_request.target.kind not in SCALABLE_KINDS or recorded is None or recorded <= 0:
@@ -82,22 +84,25 @@ def matches_live_target(change_request: ChangeRequest, live: JsonObject) -> bool
     return digest == _compute_deletion_digest_with_replicas(live, recorded)
 
 
-def is_request_outdated(change_request: ChangeRequest, live: JsonObject | None) -> bool:
-    """Whether the target of a deletion or a scale to zero still exists, but has another digest.
-
-    Our custom resources are not checked.
-    """
-    target = change_request.target
-    if change_request.operation != Operation.DELETE and not change_request.is_scale_to_zero:
-        return False
-    if target.kind in CONFIG_KINDS or get_uid(live) != target.uid:
-        return False
-    return not matches_live_target(change_request, live or {})
+def is_target_gone(target: Target, live: JsonObject | None) -> bool:
+    """Whether the target is deleted or terminating. `live` is the object that has its name now."""
+    return get_uid(live) != target.uid or is_terminating(live)
 
 
 def check_target_unchanged(change_request: ChangeRequest, live: JsonObject | None) -> None:
-    """Raises ApprovalRefused if `is_request_outdated`, because an approval would be useless."""
-    if is_request_outdated(change_request, live):
+    """Raises ApprovalRefused if the target of a deletion or a scale to zero is gone or has changed.
+
+    An approval would then be useless.
+    """
+    if change_request.operation != Operation.DELETE and not change_request.is_scale_to_zero:
+        return
+    if live is None or is_target_gone(change_request.target, live):
+        raise ApprovalRefused(
+            ApprovalFault.ENDED,
+            f"The change request {change_request.meta.name} has ended: "
+            f"{change_request.target.name} was deleted, so there is nothing left to approve.",
+        )
+    if not matches_live_target(change_request, live):
         verb = "stop" if change_request.is_scale_to_zero else "delete"
         raise ApprovalRefused(
             ApprovalFault.ENDED,

@@ -67,7 +67,7 @@ class Rejected(DenyVerdict):
     change_request: ChangeRequest
     state: RequestState
     until: datetime | None
-    """The end of the cool-off. None if the rejection has no creation time: then it never ends."""
+    """The end of the cool-off. None if the time of the rejection is unknown: then it never ends."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

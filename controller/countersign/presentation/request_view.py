@@ -232,12 +232,14 @@ class RequestView(NamedTuple):
 
     @property
     def was_access_granted(self) -> bool:
-        """Whether it is write access that has reached its quorum. It may have ended since."""
-        return self.is_write_access and self.approved >= self.required
+        """Whether it is access of any kind that has reached its quorum. It may have ended since."""
+        return self.is_subresource_access and self.approved >= self.required
 
     @property
     def is_ended_access(self) -> bool:
-        return self.was_access_granted and self.outcome in (Outcome.EXPIRED, Outcome.REJECTED)
+        """Whether it is write access that was granted, and has ended."""
+        has_ended = self.outcome in (Outcome.EXPIRED, Outcome.REJECTED)
+        return self.is_write_access and self.was_access_granted and has_ended
 
     @property
     def approvers(self) -> list[str]:

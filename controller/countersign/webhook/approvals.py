@@ -96,7 +96,7 @@ async def _note_verified_rejection(admission: Admission, rejection: Approval) ->
 
 
 async def _check_target_unchanged(admission: Admission, change_request: ChangeRequest) -> None:
-    """Raises ApprovalRefused if the target of a deletion or a scale to zero has changed."""
+    """Raises ApprovalRefused if the target of a deletion or a scale to zero is gone or has changed."""
     try:
         live = await admission.read_target(change_request.target)
     except CannotDecideError:

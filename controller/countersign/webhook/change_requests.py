@@ -28,9 +28,9 @@ from countersign.decision.limits import (
     find_reached_pending_request_limit,
 )
 from countersign.decision.quorum import needs_extra_approval
+from countersign.decision.scale_to_zero import is_target_gone
 from countersign.decision.snapshot import Snapshot
 from countersign.decision.verdict import NeedsChangeRequest, Unapproved
-from countersign.kube.document import get_string, get_uid
 from countersign.kube.errors import CannotDecideError
 from countersign.signatures.change_lines import format_owned_object_lines
 from countersign.signatures.statement import (
@@ -237,7 +237,7 @@ async def _is_target_deleted(target: Target, live: LiveReader, timeout: float) -
         found = await live.read_target(target, timeout=timeout)
     except CannotDecideError:
         return False
-    return get_uid(found) != target.uid or bool(get_string(found, "metadata", "deletionTimestamp"))
+    return is_target_gone(target, found)
 
 
 def _is_same_round(existing: ChangeRequest, draft: ChangeRequest) -> bool:

@@ -290,15 +290,31 @@ def test_approve_shows_the_webhooks_denial_of_the_approval(capsys):
 
 
 def test_approve_switches_to_the_newer_request_when_the_deletion_would_destroy_more():
-    """A reviewer who types the old name sees the new request, and approves that one."""
+    """A reviewer who types the old name is told the new one. Until the operator has ended the old
+    request, they see the new one instead, and approve that.
+    """
     later = build_change_request(
         round=2, losses=Losses(9, 1), meta=Meta("delete-namespace-payments-11111111", created=NOW)
     )
     desk = FakeReviewKubectl(build_change_request(), later)
+    assert approve(desk, names=(PAYMENTS,)) == 1
+    assert later.meta.name in desk.shown
+    desk.set_status(PAYMENTS, outcome="Pending")
     assert approve(desk, "payments", names=(PAYMENTS,)) == 0
     assert "9 volumes" in desk.shown
     assert "2: an earlier request for this change has ended" in desk.shown
     assert [each["spec"]["changeRequest"] for _, each in desk.written] == [later.meta.name]
+
+
+def test_reviewer_is_told_at_once_if_the_request_has_ended_instead(monkeypatch):
+    desk = FakeReviewKubectl(build_change_request())
+    monkeypatch.setattr(
+        desk,
+        "write_status",
+        lambda: desk.set_status(PAYMENTS, outcome="Expired", message="Too late."),
+    )
+    assert approve(desk, "payments") == 0
+    assert "Too late." in desk.shown
 
 
 def test_expired_request_cannot_be_approved():

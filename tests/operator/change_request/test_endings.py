@@ -131,16 +131,11 @@ def test_update_request_expires_when_its_target_has_changed_since(story, operato
         lambda document: document["spec"].update(mode="Audit"),
         by=ADMIN,
     )
-    operator.watches.deliver_pending_events()
-    assert reconcile_requests(operator, after=16 * SECOND)["outcome"] == "Pending"
+    assert reconcile_requests(operator)["outcome"] == "Pending"
     story.update_spec("protectedenvironments", "default", namespaces={"exclude": ["scratch"]})
-    operator.watches.deliver_pending_events()
-    status = reconcile_requests(operator)
+    status = reconcile_requests(operator, after=15 * SECOND)
     assert status["outcome"] == "Expired"
-    assert (
-        "default has changed since the request, so running the command again creates a new change request"
-        in status["message"]
-    )
+    assert "run the command again to create a new request" in status["message"]
 
 
 def test_stale_operator_cache_never_expires_a_new_request(story, operator):
@@ -266,7 +261,7 @@ def test_update_request_expires_when_its_target_is_deleted(story, operator, leav
             "services",
             {"type": "ClusterIP"},
             {"type": "NodePort"},
-            "Approved",
+            "Expired",
             id="had no address of its own",
         ),
     ],
@@ -454,7 +449,7 @@ def test_unchanged_request_is_not_evaluated_again(story, operator, monkeypatch):
     story.sign(request)
     view.approvals.update(story.world.snapshot().approvals)
     operator.reconcile_once(operator.lifecycle, view)
-    assert judged.call_count == 2
+    assert judged.call_count == 3, "once more with the recounted losses"
     assert (story.world.get("changerequests", request) or {})["status"]["outcome"] == "Approved"
     operator.reconcile_once(operator.lifecycle, story.world.snapshot())
-    assert judged.call_count == 3, "settings may have changed"
+    assert judged.call_count == 4, "settings may have changed"

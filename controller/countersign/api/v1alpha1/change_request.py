@@ -535,6 +535,7 @@ def parse_change_request(obj: JsonObject) -> ChangeRequest:
         expires_at=spec.expires_at,
         statement=spec.statement,
         executed=outcome == Outcome.EXECUTED,
+        rejected=outcome == Outcome.REJECTED,
         undone=UNDONE in conditions,
         expiry_reason=expiry_reason,
         expired_at=expired_at,

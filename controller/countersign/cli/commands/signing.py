@@ -58,6 +58,7 @@ _FINAL_OUTCOMES: Final = {
     ReviewerVerdict.CONFIRM: (Outcome.APPROVED, Outcome.EXECUTED),
 }
 """For each verdict, the outcomes in which that verdict is no longer needed."""
+_ENDED_OUTCOMES: Final = (Outcome.EXECUTED, Outcome.EXPIRED, Outcome.REJECTED)
 _PARTICIPLES: Final = {
     ReviewerVerdict.APPROVE: "approved",
     ReviewerVerdict.REJECT: "rejected",
@@ -344,7 +345,7 @@ class ReviewSession(NamedTuple):  # A NamedTuple, because importing dataclasses 
                     parse_change_request_view,
                     get_list(found, "items") if len(request_names) > 1 else [found],
                 )
-                if request.outcome in _FINAL_OUTCOMES[self.verdict]
+                if request.outcome in (*_FINAL_OUTCOMES[self.verdict], *_ENDED_OUTCOMES)
                 or (get_name(self.reviewer) in request.approvers and not is_rejection)
             ]
             if len(counted) == len(request_names) or time.monotonic() >= end:
@@ -365,7 +366,8 @@ class ReviewSession(NamedTuple):  # A NamedTuple, because importing dataclasses 
         # Print one message per outcome, because the messages of requests with the same outcome
         # differ only by seconds in their times.
         for request in decided.values():
-            print_text(self.terminal, Success(request.message))
+            is_as_wanted = request.outcome in _FINAL_OUTCOMES[self.verdict]
+            print_text(self.terminal, Success(request.message) if is_as_wanted else request.message)
         by_reviewers: dict[tuple[str, ...], list[RequestView]] = {}
         for request in waiting:
             by_reviewers.setdefault(request.remaining_reviewers, []).append(request)

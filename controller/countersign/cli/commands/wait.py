@@ -12,7 +12,7 @@ import time
 from collections.abc import Collection, Sequence
 from typing import Final
 
-from countersign.api.names import REASON_TARGET_CHANGED
+from countersign.api.names import REASON_NOT_NEEDED, REASON_TARGET_CHANGED
 from countersign.api.outcomes import Outcome
 from countersign.api.status_types import Cause
 from countersign.cli.arguments import (
@@ -148,6 +148,10 @@ def _run_if_approved(
         if status == EXIT_REJECTED:
             advice = "Tell the person you work for, and do not try another way."
         terminal.print_line(f"The write access has ended, so nothing was run. {advice}")
+    elif status and all(map(_has_approval_lapsed, requests)):
+        terminal.print_line(
+            "The approval has ended, so nothing was run. If you still need the change, run your original command again, without `wait`. That opens a new change request."
+        )
     elif status and command:
         terminal.print_line(
             "The command was not run, because the request was not approved. Tell the person you work for, and do not try another way."
@@ -237,9 +241,17 @@ def _is_rejected_or_expired(request: RequestView) -> bool:
 def _is_obsolete(request: RequestView) -> bool:
     """Whether the change request ended because its target or the rules have changed."""
     return (
-        bool(request.condition_reasons & {"NotNeeded", REASON_TARGET_CHANGED})
+        bool(request.condition_reasons & {REASON_NOT_NEEDED, REASON_TARGET_CHANGED})
         or request.cause is Cause.TARGET_DELETED
     )
+
+
+def _has_approval_lapsed(request: RequestView) -> bool:
+    """Whether the change request expired after it was approved or confirmed."""
+    # The count leaves out a confirmation, but that settles the request before its expiry time.
+    was_settled_early = request.settled_at is not None and request.settled_at < request.expires_at
+    was_approved = request.approved >= request.required or was_settled_early
+    return request.outcome == Outcome.EXPIRED and was_approved and not request.withdrawn_by
 
 
 def _format_progress(request: RequestView) -> str:

@@ -1,10 +1,8 @@
 """Writes the status of change requests (impact, losses, approvals, outcome), and deletes old ones.
 
-The webhook counts the Approvals itself. From this status it reads how a request has ended:
-
-- the outcome `Executed`, which closes a request for a creation or update;
-- the condition that says that the change was undone;
-- the reason and the time of an expiry.
+The webhook counts the Approvals itself. From this status it reads only that a request has ended,
+and how. That end is final, so the status is what keeps a request from counting again after the keys,
+the rules or its target have changed back.
 
 Operator and webhook both use `decision/quorum.py`, so they agree.
 """
@@ -18,8 +16,8 @@ from datetime import datetime, timedelta
 from typing import Final
 
 from countersign.api import sentences
-from countersign.api.digests import compute_deletion_digest, compute_write_digest
-from countersign.api.names import API_ROOT
+from countersign.api.digests import compute_write_digest
+from countersign.api.names import API_ROOT, REASON_NOT_NEEDED
 from countersign.api.outcomes import Outcome, ReviewerVerdict
 from countersign.api.protected_kinds import NAMESPACES
 from countersign.api.retention import Retention
@@ -32,17 +30,17 @@ from countersign.api.status import (
     read_retention_from_status,
 )
 from countersign.api.status_types import Cause
-from countersign.api.types import Approval, ChangeRequest, Registration
+from countersign.api.types import Approval, ChangeRequest, Losses, Registration
 from countersign.cache.views import LiveReader
 from countersign.decision.open_requests import (
     explain_why_approval_is_no_longer_needed,
     find_current_environments,
 )
-from countersign.decision.quorum import RequestState, evaluate_change_request
+from countersign.decision.quorum import RequestPhase, RequestState, evaluate_change_request
 from countersign.decision.registration import was_approved
 from countersign.decision.snapshot import Snapshot
 from countersign.kube.api import Api, Clock, NotFoundError
-from countersign.kube.document import Json, JsonObject, get_name, get_uid
+from countersign.kube.document import Json, JsonObject, get_name
 from countersign.kube.errors import CannotDecideError, CountersignError
 from countersign.operator.change_request.batches import split_into_batches
 from countersign.operator.change_request.ended_access import describe_ended_access
@@ -53,7 +51,6 @@ from countersign.operator.change_request.history_condition import (
 from countersign.operator.change_request.impact import ImpactAnalyzer
 from countersign.operator.change_request.retainer import DataRetainer
 from countersign.operator.change_request.status import (
-    NOT_NEEDED,
     RequestOutcome,
     TargetObservation,
     build_approval_status_updates,
@@ -164,9 +161,6 @@ class ChangeRequestReconciler:
         # Digests of our custom resources and namespaces, and when each was last seen, to recognise
         # executed changes.
         self._observed_digests: dict[str, datetime] = {}
-        # For each of our custom resources, by UID: its two current digests, as a change request to
-        # update it and one to delete it would record them.
-        self._current_digests: dict[str, tuple[str, str]] = {}
         self._requeues: dict[str, _Requeue] = {}
         # For each open deletion request that the history should record: whether its status says
         # that the history is writable.
@@ -183,19 +177,12 @@ class ChangeRequestReconciler:
         )
 
     def handle_custom_resource_event(self, event: str, document: JsonObject) -> None:
-        """Records the digests from a watch event on an AgentIdentity, Reviewer or environment.
+        """Records the digest from a watch event on an AgentIdentity, Reviewer or environment.
 
-        They show that a change was executed, even if somebody changes the object again at once.
+        It shows that a change was executed, even if somebody changes the object again at once.
         """
-        uid = get_uid(document)
-        if event == "DELETED":
-            self._current_digests.pop(uid, None)
-            return
-        self._observed_digests[compute_write_digest(document)] = self._clock.now()
-        self._current_digests[uid] = (
-            compute_write_digest(document, generation=True),
-            compute_deletion_digest(document, generation=True),
-        )
+        if event != "DELETED":
+            self._observed_digests[compute_write_digest(document)] = self._clock.now()
 
     def handle_namespace_event(self, _event: str, document: JsonObject) -> None:
         """Record the digest from a watch event on a namespace.
@@ -331,7 +318,7 @@ class ChangeRequestReconciler:
         before = self._statuses.get_cached_status("changerequests", meta.name, meta.uid)
         old_outcome = read_change_request_progress(before).outcome
         may_reopen = _may_wait_again(request, before, now)
-        if old_outcome in _FINAL_OUTCOMES and not may_reopen:
+        if request.rejected or (old_outcome in _FINAL_OUTCOMES and not may_reopen):
             cleanup_at = await self._delete_request_if_due(request, snapshot, now)
             return cleanup_at or now + _RESYNC_INTERVAL
         why_not_needed = self._explain_if_approval_not_needed(request, snapshot, now)
@@ -340,6 +327,12 @@ class ChangeRequestReconciler:
 
         environments = find_current_environments(request, snapshot)
         state = evaluate_change_request(request, snapshot, now, environments=environments)
+        if state.phase is RequestPhase.USABLE and old_outcome != Outcome.APPROVED:
+            # The webhook would deny a deletion that has grown, so do not tell anybody to retry it.
+            losses = await self._recount_losses(request)
+            state = evaluate_change_request(
+                request, snapshot, now, environments=environments, losses=losses
+            )
         seen = await self._check_if_change_was_executed(request, state, snapshot, now)
         approvers = list_approvers(request, state, snapshot)
         outcome = determine_change_request_outcome(state, seen, request, approvers, why_not_needed)
@@ -356,6 +349,17 @@ class ChangeRequestReconciler:
         await self._add_review(draft, snapshot, now)
         await self._write_status(draft)
         return _compute_next_check(request, state, now)
+
+    async def _recount_losses(self, request: ChangeRequest) -> Losses | None:
+        """Returns None if the request is not for a deletion, or if any read fails."""
+        if request.operation != "DELETE":
+            return None
+        try:
+            losses = await self._live.count_losses(request.target, timeout=_LIVE_TIMEOUT)
+        except CannotDecideError as error:
+            _log.warning("recounting the losses of %s failed: %s", request.meta.name, error)
+            return None
+        return None if losses.is_uncertain else losses
 
     async def _report_votes(self, draft: _StatusDraft, snapshot: Snapshot) -> None:
         approvals = snapshot.approvals.get(draft.request.meta.name, ())
@@ -483,11 +487,6 @@ class ChangeRequestReconciler:
         """
         if request.meta.created is None or now - request.meta.created < _POLL_INTERVAL:
             return ""
-        # Only our custom resources are in `_current_digests`. Other targets pass this check.
-        if request.change.old not in self._current_digests.get(
-            request.target.uid, (request.change.old,)
-        ):
-            return f"{request.target.name} has changed since the request, so running the command again creates a new change request"
         return explain_why_approval_is_no_longer_needed(request, snapshot)
 
     async def _check_if_change_was_executed(
@@ -535,6 +534,8 @@ class ChangeRequestReconciler:
                 or (namespace.meta.uid, namespace.digest)
                 != (request.target.uid, request.change.old)
             )
+        if state.phase in (RequestPhase.REJECTED, RequestPhase.ENDED):
+            return True  # The outcome will be final, and the change may just have been made.
         last, readable = self._last_live_read.get(
             request.meta.name, (datetime.min.replace(tzinfo=now.tzinfo), True)
         )
@@ -580,10 +581,11 @@ class ChangeRequestReconciler:
 def _may_wait_again(request: ChangeRequest, status: JsonObject, now: datetime) -> bool:
     """Whether the request ended only because it needed no approval, and its time is not up.
 
-    Such a request becomes pending again if the change needs approval again.
+    Such a request becomes pending again if the change needs approval again, except write access.
     """
     reasons = [condition.reason for condition in read_conditions(status).values()]
-    return now < request.expires_at and NOT_NEEDED in reasons
+    is_open = now < request.expires_at and not request.target.is_write_access
+    return is_open and REASON_NOT_NEEDED in reasons
 
 
 def _compute_next_check(request: ChangeRequest, state: RequestState, now: datetime) -> datetime:

@@ -2,30 +2,28 @@
 
 from collections.abc import Iterable
 from dataclasses import dataclass
-from typing import Any, Final
+from typing import Any
 
 from countersign.api import sentences
 from countersign.api.digests import compute_deletion_digest, compute_write_digest
-from countersign.api.names import GROUP, REASON_TARGET_CHANGED, VERSION
+from countersign.api.names import GROUP, REASON_NOT_NEEDED, REASON_TARGET_CHANGED, VERSION
 from countersign.api.outcomes import SHARED_AGENT_NOTE, Outcome, ReviewerVerdict
-from countersign.api.protected_kinds import NAMESPACES, SCALABLE_KINDS, SERVICES
+from countersign.api.protected_kinds import CONFIG_KINDS, SCALABLE_KINDS, SERVICES
 from countersign.api.shortfalls import describe_shortfalls, render_shortfall
 from countersign.api.status_types import Cause
 from countersign.api.types import Approval, ChangeRequest, Target
 from countersign.decision.quorum import ApprovalTally, RequestPhase, RequestState
 from countersign.decision.registration import was_approved
-from countersign.decision.scale_to_zero import get_replica_count, is_request_outdated
+from countersign.decision.scale_to_zero import (
+    get_replica_count,
+    is_target_gone,
+    matches_live_target,
+)
 from countersign.decision.snapshot import Snapshot
 from countersign.decision.votes import Vote
 from countersign.kube.document import JsonObject, get_mapping, get_string, get_uid
 from countersign.kube.times import format_time, render_time
 from countersign.operator.reports import Condition, KubernetesEvent, StatusReport
-
-NOT_NEEDED: Final = "NotNeeded"
-"""The reason in the conditions of a request that currently needs no approval.
-
-If it needs approval again later, it becomes pending again.
-"""
 
 
 @dataclass(frozen=True, slots=True)
@@ -60,34 +58,24 @@ def check_if_target_changed_or_deleted(
 
     The change may have been executed, or the target may have changed or be gone.
     """
-    same = live_object is not None and get_uid(live_object) == request.target.uid
     match request.operation:
         case "DELETE":
-            going = not same or bool(get_string(live_object, "metadata", "deletionTimestamp"))
+            if live_object is None or is_target_gone(request.target, live_object):
+                return TargetObservation(done=True, gone=True)
             return TargetObservation(
-                done=going
-                or (
-                    live_object is not None
-                    and _was_scaled_to_zero_or_lost_address(live_object, request)
-                ),
-                gone=going,
-                changed=is_request_outdated(request, live_object),
+                done=_was_scaled_to_zero_or_lost_address(live_object, request),
+                changed=not matches_live_target(request, live_object),
             )
         case "UPDATE":
-            if live_object is None or not same:
+            if live_object is None or get_uid(live_object) != request.target.uid:
                 return TargetObservation(gone=True)
             if request.is_scale_to_zero:
-                return TargetObservation(
-                    done=get_replica_count(live_object) == 0,
-                    changed=get_replica_count(live_object) == 0
-                    or is_request_outdated(request, live_object),
-                )
-            digest = compute_write_digest(live_object)
-            return TargetObservation(
-                done=digest == request.change.new,
-                changed=request.target.kind == NAMESPACES
-                and digest not in (request.change.old, request.change.new),
-            )
+                done = get_replica_count(live_object) == 0
+                changed = done or not matches_live_target(request, live_object)
+                return TargetObservation(done=done, changed=changed)
+            done = compute_write_digest(live_object) == request.change.new
+            old = compute_write_digest(live_object, generation=request.target.kind in CONFIG_KINDS)
+            return TargetObservation(done=done, changed=not done and old != request.change.old)
         case _:
             return TargetObservation(
                 done=live_object is not None
@@ -150,35 +138,38 @@ def determine_change_request_outcome(
 
     The first of these that applies decides:
 
-    1. It was rejected.
-    2. It was executed after reaching its quorum.
+    1. It was executed after reaching its quorum. A rejection may have come too late to stop that.
+    2. It was rejected.
     3. Its target is gone.
-    4. It is pending, but needs no approval any more, or its target has changed. It then expires.
-       So does open write access that is no longer needed, as when its namespace was deleted.
-    5. Otherwise, the state of its approvals decides.
+    4. It is pending, but needs no approval any more. It then expires. So does open write access
+       that is no longer needed, as when its namespace was deleted.
+    5. It is pending or approved, but its target has changed. It then expires.
+    6. Otherwise, the state of its approvals decides.
 
     `approvers` is empty unless it has reached its quorum. `why_approval_unneeded` says why it no
     longer needs approval, or is "".
     """
-    is_rejected = state.phase is RequestPhase.REJECTED
-    if not is_rejected and target_observation.done and approvers:
+    rejection = state.tally.rejection
+    if target_observation.done and approvers:
         # The operator sees only the result. Somebody other than the requester may have caused it.
         result = "The change has since been made."
         if target_observation.gone:
             result = "The target has since been deleted."
         message = f"Approved by {join_names_with_and(approvers)}. {result}"
+        if rejection:
+            message += f" {rejection.reviewer}'s rejection did not prevent that."
         return RequestOutcome(Outcome.EXECUTED, message)
-    if not is_rejected and target_observation.gone:
+    if state.phase is not RequestPhase.REJECTED and target_observation.gone:
         return RequestOutcome(Outcome.EXPIRED, sentences.TARGET_DELETED, cause=Cause.TARGET_DELETED)
     is_open_access = state.phase is RequestPhase.USABLE and request.target.is_write_access
     if why_approval_unneeded and (state.phase is RequestPhase.PENDING or is_open_access):
         message = f"Approval is no longer needed: {why_approval_unneeded}."
-        return RequestOutcome(Outcome.EXPIRED, message, NOT_NEEDED)
+        return RequestOutcome(Outcome.EXPIRED, message, REASON_NOT_NEEDED)
     match state.phase:
-        case RequestPhase.PENDING if target_observation.changed:
+        case RequestPhase.PENDING | RequestPhase.USABLE if target_observation.changed:
             return RequestOutcome(
                 Outcome.EXPIRED,
-                "The target object has changed, so this request can no longer be approved. If the change is still needed, run the command again to create a new request.",
+                "The target object has changed, so this request has ended. If the change is still needed, run the command again to create a new request.",
                 REASON_TARGET_CHANGED,
             )
         case RequestPhase.PENDING:
@@ -187,12 +178,12 @@ def determine_change_request_outcome(
             message = _describe_approved_request(request, state.tally, approvers)
             return RequestOutcome(Outcome.APPROVED, message)
         case RequestPhase.REJECTED:
-            rejection = state.tally.rejection
             assert rejection is not None
-            return RequestOutcome(
-                Outcome.REJECTED,
-                f"{rejection.reviewer} rejected it: {quote_comment(rejection.comment) or 'no comment'}",
-            )
+            comment = quote_comment(rejection.comment) or "no comment"
+            message = f"{rejection.reviewer} rejected it: {comment}"
+            if target_observation.gone:
+                message = f"The target has been deleted, although {message}"
+            return RequestOutcome(Outcome.REJECTED, message)
         case RequestPhase.ENDED:
             return RequestOutcome(Outcome.EXPIRED, f"{state.why[:1].upper()}{state.why[1:]}.")
 

@@ -349,8 +349,10 @@ def test_moving_a_volume_to_a_newer_retention_record_is_retried_after_a_failure(
     assert mark["record"] == request
 
 
-@pytest.mark.parametrize("going", ["payments", "ledger"])
-def test_rejection_during_a_running_deletion_leaves_the_volumes_retained(story, operator, going):
+@pytest.mark.parametrize(("going", "outcome"), [("payments", "Executed"), ("ledger", "Rejected")])
+def test_rejection_during_a_running_deletion_leaves_the_volumes_retained(
+    story, operator, going, outcome
+):
     """People who see a namespace terminating may reject its deletion while its PVCs still exist."""
     volume = create_bound_pvc(story.world)
     request = request_and_approve_deletion(story)
@@ -363,7 +365,7 @@ def test_rejection_during_a_running_deletion_leaves_the_volumes_retained(story, 
     for _ in range(3):
         status = reconcile_with_retention(operator, after=MINUTE)
         assert (status["outcome"], status["kept"]) == (
-            "Rejected",
+            outcome,
             f"Kept until 2026-11-29: 1 volume, 50 GiB; {ALL_OBJECTS_TEXT}.",
         )
     assert get_retention_state(story.world, volume) == ("Retain", True)
