@@ -321,6 +321,16 @@ def test_expired_reviewer_key_causes_a_warning():
 # ── environments ──────────────────────────────────────────────────────────────────────────────────
 
 
+@pytest.mark.parametrize(("required", "errors", "warnings"), [(1, 0, 1), (2, 1, 0)])
+def test_quorum_that_a_team_cannot_reach_is_an_error_even_if_there_are_other_reviewers(
+    required, errors, warnings
+):
+    world = build_snapshot(build_person("alice"), build_person("bob", teams=("sre",)))
+    environment = build_environment("x", required=required, teams=("sre",))
+    found = validate_environment(environment, world, new_reviewers_need_approval=True, now=NOW)
+    assert (len(found.errors), len(found.warnings)) == (errors, warnings)
+
+
 def test_too_few_reviewers_for_the_quorum_is_only_a_warning_during_initial_reviewer_setup():
     too_many = build_environment("x", required=3)
     early, late = (

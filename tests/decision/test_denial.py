@@ -397,3 +397,21 @@ def test_denial_caused_by_the_agents_earlier_request_names_the_object_and_the_na
     )
     assert answer.warnings == other.warnings, "kubectl prints equal warnings once"
     assert len(answer.warnings[0]) < MAX_WARNING
+
+
+def test_denial_of_a_secrets_deletion_names_a_secret():
+    target = Target("", "v1", "secrets/erase", "password", namespace="payments")
+    request = build_change_request(operation="CREATE", target=target)
+    context = build_denial_context(operation="CREATE", target=target)
+    said = denial.deny_pending_approval(context, request, None).message
+    assert 'Secret "payments/password"' in said
+    assert "secrets/erase" not in said
+
+
+@pytest.mark.parametrize("resource", ["secrets/erase", "pods/exec", "serviceaccounts/token"])
+def test_no_kind_of_access_is_called_unused(resource):
+    target = Target("", "v1", resource, "web", namespace="payments")
+    request = build_change_request(operation="CREATE", target=target)
+    snapshot = build_snapshot(request, build_person("bob"), build_approval(request, at=NOW))
+    state = evaluate_change_request(request, snapshot, NOW + timedelta(hours=2))
+    assert state.why == "its access ended at 2026-11-22 13:00:00 UTC"

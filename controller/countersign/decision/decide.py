@@ -38,6 +38,7 @@ from countersign.decision.coverage import (
 )
 from countersign.decision.emergency import get_active_lockdown, is_break_glass_active
 from countersign.decision.identify import Actor, Agent, Human, Machine
+from countersign.decision.open_requests import find_current_environments
 from countersign.decision.own_work import OwnWorkCheck
 from countersign.decision.quorum import RequestPhase, RequestState, evaluate_change_request
 from countersign.decision.request import Operation, UserInfo
@@ -282,6 +283,9 @@ def _deny(facts: DecisionFacts, environments: Environments, current: _Round | No
     request = current.request
     state = current.state
     match state.phase:
+        case RequestPhase.PENDING if _is_shown_as_approved(request, facts):
+            # Nobody would review it again. The next round records what applies now.
+            return NeedsChangeRequest(environments, request, state)
         # USABLE cannot occur here, because rule 5 has returned for it.
         case RequestPhase.PENDING | RequestPhase.USABLE:
             return AwaitingApproval(environments, change_request=request, state=state)
@@ -292,6 +296,15 @@ def _deny(facts: DecisionFacts, environments: Environments, current: _Round | No
             if until is not None and facts.now >= until:
                 return NeedsChangeRequest(environments, request, state)
             return Rejected(environments, change_request=request, state=state, until=until)
+
+
+def _is_shown_as_approved(request: ChangeRequest, facts: DecisionFacts) -> bool:
+    """Whether the operator counts it as approved. It sees neither the target nor who retries."""
+    if request.meta.name not in facts.snapshot.approvals:
+        return False
+    known = find_current_environments(request, facts.snapshot)
+    state = evaluate_change_request(request, facts.snapshot, facts.now, environments=known)
+    return state.phase is RequestPhase.USABLE
 
 
 def _compute_end_of_cool_off(state: RequestState, cool_off: timedelta) -> datetime | None:

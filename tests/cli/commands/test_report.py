@@ -74,6 +74,16 @@ def test_report_counts_outcomes_and_wait_times_from_change_requests():
     assert build_report_rows(map(convert_request_to_reported_change, requests)) == [ROW]
 
 
+@pytest.mark.parametrize(
+    ("resource", "is_counted"), [("secrets/erase", True), ("pods/exec", True), ("secrets", False)]
+)
+def test_report_counts_any_access_as_approved_after_its_time_is_over(resource, is_counted):
+    request = build_change_request("10:00", "Expired", "10:05")
+    request["spec"] |= {"target": {"resource": resource}, "required": 1}
+    request["status"]["quorum"] = {"approved": 1, "required": 1}
+    assert convert_request_to_reported_change(request).approved is is_counted
+
+
 def test_report_counts_outcomes_and_wait_times_from_the_decision_log():
     log = [
         build_record("10:00", "Pending", "a"),

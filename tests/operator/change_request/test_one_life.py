@@ -95,6 +95,26 @@ def test_request_that_ended_without_approvals_does_not_count_as_pending(story, o
     assert story.delete("shop", at=replica).reason is Reason.PENDING
 
 
+def test_approval_that_only_the_webhook_finds_too_weak_gives_way_to_a_new_round(story, operator):
+    """The request does not say which namespace the volume is bound to."""
+    story.world.create("persistentvolumes", "pv", spec={"claimRef": {"namespace": "payments"}})
+
+    def delete_volume():
+        return request_deletion(story, "persistentvolumes", "pv", within="")
+
+    first = get_change_request_name(delete_volume())
+    assert story.sign(first).allowed
+    story.add_environment("stricter", approvals={"required": 2})
+    assert reconcile_requests(operator)["outcome"] == "Approved"
+    second = get_change_request_name(delete_volume())
+    assert reconcile_requests(operator, after=SECOND)["outcome"] == "Pending"
+    assert get_status(story, first)["message"] == f"It was replaced by {second}."
+    assert story.sign(second).allowed
+    assert get_change_request_name(delete_volume()) == second
+    assert story.sign(second, "carol").allowed
+    assert delete_volume().allowed
+
+
 # ── an executed deletion ──────────────────────────────────────────────────────────────────────────
 
 
