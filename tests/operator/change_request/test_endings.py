@@ -219,10 +219,15 @@ def test_approved_update_reverted_before_the_first_reconcile_is_marked_executed(
     assert reconcile_requests(operator)["outcome"] == "Executed"
 
 
-def test_update_made_before_enough_approvals_leaves_the_request_pending(story, operator, leaving):
-    assert leaving
+@pytest.mark.usefixtures("leaving")
+@pytest.mark.parametrize("is_recreated", [False, True])
+def test_update_made_before_enough_approvals_ends_the_request(story, operator, is_recreated):
     story.world.update("namespaces", "shop", clear_labels)
-    assert reconcile_requests(operator)["outcome"] == "Pending"
+    operator.watches.deliver_pending_events()
+    if is_recreated:
+        story.world.delete("namespaces", "shop")
+        story.add_namespace("shop", labels={"tier": "prod"})
+    assert reconcile_requests(operator)["outcome"] == "Expired"
 
 
 def test_update_request_expires_when_its_target_is_deleted(story, operator, leaving):

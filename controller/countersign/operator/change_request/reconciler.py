@@ -333,8 +333,10 @@ class ChangeRequestReconciler:
             state = evaluate_change_request(
                 request, snapshot, now, environments=environments, losses=losses
             )
-        seen = await self._check_if_change_was_executed(request, state, snapshot, now)
         approvers = list_approvers(request, state, snapshot)
+        seen = TargetObservation(done=True)
+        if not (approvers and self._has_watch_shown_change(request)):
+            seen = await self._observe_target(request, state, snapshot, now)
         outcome = determine_change_request_outcome(state, seen, request, approvers, why_not_needed)
         outcome = describe_ended_access(outcome, request, state, before, now)
         draft = _StatusDraft(request, state, before, outcome)
@@ -489,25 +491,22 @@ class ChangeRequestReconciler:
             return ""
         return explain_why_approval_is_no_longer_needed(request, snapshot)
 
-    async def _check_if_change_was_executed(
+    def _has_watch_shown_change(self, request: ChangeRequest) -> bool:
+        written = self._observed_digests.get(request.change.new)
+        return bool(written and request.meta.created and written >= request.meta.created)
+
+    async def _observe_target(
         self,
         request: ChangeRequest,
         state: RequestState,
         snapshot: Snapshot,
         now: datetime,
     ) -> TargetObservation:
-        """Find out whether the change was executed.
+        """Find out whether the change was executed, or the target has changed in another way.
 
         A namespace that is to be deleted is read only if the cache shows that it has changed or is
-        gone. Other targets are polled, unless a watch event has already shown the change.
+        gone. Other targets are polled.
         """
-        written = self._observed_digests.get(request.change.new)
-        if (
-            written is not None
-            and request.meta.created is not None
-            and written >= request.meta.created
-        ):
-            return TargetObservation(done=True)
         if not self._needs_uncached_read_of_target(request, state, snapshot, now):
             return TargetObservation()
         self._last_live_read[request.meta.name] = (now, True)

@@ -75,7 +75,7 @@ def check_if_target_changed_or_deleted(
                 return TargetObservation(done=done, changed=changed)
             done = compute_write_digest(live_object) == request.change.new
             old = compute_write_digest(live_object, generation=request.target.kind in CONFIG_KINDS)
-            return TargetObservation(done=done, changed=not done and old != request.change.old)
+            return TargetObservation(done=done, changed=old != request.change.old)
         case _:
             return TargetObservation(
                 done=live_object is not None
