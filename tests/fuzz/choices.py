@@ -179,6 +179,15 @@ class InterveningEvent:
     change: SettingChange
 
 
+@dataclass(frozen=True)
+class Life:
+    """What happens to a change request before its requester comes back."""
+
+    approvers: list[str]
+    turns: list[tuple[InterveningEvent, bool]]
+    """Each event, and whether the operator catches up after it."""
+
+
 LABELS: Final = st.fixed_dictionaries(
     {},
     optional={
@@ -356,6 +365,7 @@ def with_one_field_changed(spec: Json, thing: Json) -> Json:
 
 
 SETTING_CHANGES: Final = st.one_of(_environments(), _identities(), _reviewers())
+_SPANS = st.sampled_from([MINUTE, 10 * MINUTE, 30 * MINUTE, 120 * MINUTE, -10 * MINUTE])
 TURNS: Final = st.builds(
     InterveningEvent,
     what=st.sampled_from(
@@ -380,6 +390,37 @@ TURNS: Final = st.builds(
             "glass",
         ]
     ),
-    span=st.sampled_from([MINUTE, 10 * MINUTE, 30 * MINUTE, 120 * MINUTE, -10 * MINUTE]),
+    span=_SPANS,
     change=SETTING_CHANGES,
+)
+LATER_TURNS: Final = st.builds(
+    InterveningEvent,
+    what=st.sampled_from(
+        [
+            "lapse",
+            "lapse",
+            "more time",
+            "higher quorum",
+            "lower quorum",
+            "no reviewer",
+            "release",
+            "rollback",
+            "audit",
+            "enforce",
+            "terminating",
+            "more to lose",
+        ]
+    ),
+    span=_SPANS,
+    change=SETTING_CHANGES,
+)
+"""The events that end an approval, and those that could bring it back."""
+LIVES: Final = st.builds(
+    Life,
+    approvers=st.lists(st.sampled_from(PEOPLE[1:]), min_size=1, unique=True),
+    turns=st.lists(
+        st.tuples(st.one_of(LATER_TURNS, LATER_TURNS, TURNS), st.sampled_from([True, True, False])),
+        min_size=1,
+        max_size=4,
+    ),
 )

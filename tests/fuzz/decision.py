@@ -11,7 +11,7 @@ from typing import Final
 from hypothesis import HealthCheck, Phase, settings
 from hypothesis.stateful import run_state_machine_as_test
 
-from tests.fuzz import asking
+from tests.fuzz import asking, operating
 from tests.fuzz.machine import ClusterScenario
 
 LIVES, STEPS = 25, 30
@@ -28,6 +28,10 @@ MUST_BE_SEEN: Final = (
     "Pending",
     "Rejected",
     "WouldRefuse",
+    "advice led to Approved",
+    "advice led to HasAccess",
+    "status Executed",
+    "status Expired",
 )
 """Answers that every sufficiently long run must produce. A fuzzer that never gets an allow has
 proved nothing.
@@ -64,10 +68,9 @@ def run(seconds: float, most: float = float("inf"), *, shrink: bool = True) -> t
                 file=sys.stderr,
                 flush=True,
             )
+    seen = asking.seen + operating.reached
     missing = [
-        reason
-        for reason in MUST_BE_SEEN
-        if asking.seen.total() > ANY_LENGTH and not asking.seen[reason]
+        reason for reason in MUST_BE_SEEN if asking.seen.total() > ANY_LENGTH and not seen[reason]
     ]
     return (
         lives,

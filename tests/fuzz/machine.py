@@ -1,10 +1,17 @@
 """Random cluster scenarios: everything that humans, agents, machines and failures can do around a
 decision, in any order.
 
-Three properties must hold. The oracle has the same reason for every allow. No internal error
-occurs. With an up-to-date cache and no failure, every request that the oracle allows is allowed.
+These properties must hold:
+
+- The oracle has the same reason for every allow. It allows nothing by a request that has ended.
+- No internal error occurs.
+- With an up-to-date cache and no failure, every request that the oracle allows is allowed.
+- Once the operator has caught up, a denial that says to wait names a request that is Pending.
+- With enough reviewers, following the messages' advice ends with the change allowed.
 """
 
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
 from dataclasses import replace
 from datetime import datetime, timedelta
 
@@ -17,14 +24,15 @@ from tests.fuzz import choices
 from tests.fuzz.asking import COOL_OFF
 from tests.fuzz.choices import AGENTS, HUMANS, NAMES, PEOPLE, SPACES, USERS, get_signing_key
 from tests.fuzz.documents import build_act, identify
-from tests.fuzz.signing import APPROVE, ApprovalStateMachine
+from tests.fuzz.operating import OperatorStateMachine
+from tests.fuzz.signing import APPROVE
 from tests.support.kinds import GROUP, OURS, Json
 from tests.support.objects import MINUTE
 from tests.support.replicas import WebhookReplica
 from tests.support.write_access import build_write
 
 
-class ClusterScenario(ApprovalStateMachine):
+class ClusterScenario(OperatorStateMachine):
     """A state machine of all possible events, in any order."""
 
     # ── requests ──
@@ -300,19 +308,56 @@ class ClusterScenario(ApprovalStateMachine):
         count: int,
         turn: choices.InterveningEvent,
     ) -> None:
-        """One agent gets access. After an event, it writes, and somebody else does.
+        """One agent gets access. After an event, it writes, and somebody else does."""
+        with self.requiring_access():
+            write = build_write(self.story, USERS[users[0]], namespace=space, is_access_check=True)
+            self.signed(write, people[:count], ("own",))
+            self.apply_intervening_event(turn, write, people)
+            for who in users:
+                self.ask(replace(write, user=USERS[who]), self.healthy)
 
-        The environment exists only meanwhile, since the oracle knows access only for creations.
-        """
+    @contextmanager
+    def requiring_access(self) -> Iterator[None]:
+        """The environment exists only meanwhile, since the oracle knows access only for creations."""
         selector = {"matchExpressions": [{"key": "team", "operator": "Exists"}]}
         spec = {"agentWrites": "OnApproval", "namespaces": {"selector": selector}}
         self.story.add_environment("access", approvals={"useWithin": "2h"}, **spec)
-        write = build_write(self.story, USERS[users[0]], namespace=space, is_access_check=True)
-        self.signed(write, people[:count], ("own",))
-        self.apply_intervening_event(turn, write, people)
-        for who in users:
-            self.ask(replace(write, user=USERS[who]), self.healthy)
+        yield
         self.world.delete("protectedenvironments", "access")
+
+    # ── the whole life of a request ──
+
+    @rule(
+        who=st.sampled_from([*AGENTS, *AGENTS, *HUMANS, "deployer"]),
+        what=st.sampled_from([*choices.TARGETS, "app"]),
+        space=st.sampled_from(SPACES),
+        life=choices.LIVES,
+    )
+    def live_through_a_deletion(self, who: str, what: str, space: str, life: choices.Life) -> None:
+        self.live_through(lambda: self.deletion(USERS[who], what, space), life)
+        self.delete(who=who, what="claim", space=space, late=False, dry=False)
+
+    @rule(who=st.sampled_from(AGENTS), life=choices.LIVES)
+    def live_through_write_access(self, who: str, life: choices.Life) -> None:
+        with self.requiring_access():
+            write = build_write(self.story, USERS[who], namespace="orders", is_access_check=True)
+            self.live_through(lambda: write, life)
+
+    @rule(who=st.sampled_from([*AGENTS, *HUMANS]), labels=choices.LABELS, life=choices.LIVES)
+    def live_through_a_relabel(self, who: str, labels: dict[str, str], life: choices.Life) -> None:
+        self.live_through(lambda: self.relabelling(USERS[who], "orders", labels), life)
+
+    def live_through(self, build_request: Callable[[], Request | None], life: choices.Life) -> None:
+        """Requests and approves a change. After several events, the requester comes back."""
+        request = build_request()
+        if request is None:
+            return
+        self.signed(request, life.approvers, ("own",))
+        for turn, is_operator_up in life.turns:
+            self.apply_intervening_event(turn, request, life.approvers)
+            if is_operator_up:
+                self.catch_up()
+        self.follow_the_advice(build_request)
 
     def signed(
         self, request: Request, people: list[str], keys: tuple[str, ...], flaw: str = ""
@@ -372,6 +417,23 @@ class ClusterScenario(ApprovalStateMachine):
                 self.tamper("one")
             case "glass":
                 self.break_glass(1)
+            case "lapse":
+                self.step(61 * MINUTE)
+            case "more time":
+                self.alter_environments(approvals={"useWithin": "90m"})
+            case "higher quorum" | "lower quorum":
+                self.alter_environments(approvals={"required": 3 if "higher" in turn.what else 1})
+            case "audit" | "enforce":
+                self.alter_environments(mode=turn.what.title())
+            case "release" | "rollback":
+                self.release(request.namespace, is_rollback=turn.what == "rollback")
+            case "terminating" if request.resource == "namespaces":
+                since = choices.format_timestamp(self.world.now)
+                self.world.update(
+                    "namespaces",
+                    request.name,
+                    lambda document: document["metadata"].update(deletionTimestamp=since),
+                )
             case _:
                 pass
 
@@ -381,6 +443,18 @@ class ClusterScenario(ApprovalStateMachine):
         """Sets these spec fields if the object exists."""
         if self.world.get(plural, name) is not None:
             self.world.update(plural, name, lambda document: document["spec"].update(spec))
+
+    def alter_environments(self, **spec: object) -> None:
+        for environment in self.world.list_objects("protectedenvironments"):
+            self.alter("protectedenvironments", environment["metadata"]["name"], **spec)
+
+    @rule(space=st.sampled_from(SPACES), is_rollback=st.booleans())
+    def release(self, space: str, *, is_rollback: bool) -> None:
+        spec = {"replicas": 2} if is_rollback else {"replicas": 2, "minReadySeconds": 1}
+        if space:
+            self.world.update(
+                "deployments", "web", lambda document: document.update(spec=spec), namespace=space
+            )
 
     def keys(self, person: str, keys: dict[str, datetime | None]) -> None:
         listed: list[Json] = [
@@ -417,6 +491,8 @@ class ClusterScenario(ApprovalStateMachine):
         self.world.now += span
         for replica in (self.healthy, self.late):
             replica.clock.waited -= span.total_seconds()
+        if span < timedelta():
+            self.stop_operator()  # It would look at its requests again only at the time it planned.
 
     @rule(minutes=st.sampled_from([0, 0, 0, 1, 10, 60, -1, -10, -60]))
     def skew(self, minutes: int) -> None:

@@ -31,6 +31,7 @@ from tests.fuzz.documents import (
     parse_time_span,
     protects_from,
     serialize_deleted_content,
+    serialize_written_content,
     to_plain_dict,
     weakens_identity,
     widens_exemptions,
@@ -78,6 +79,37 @@ def _enforce(environments: list[Json]) -> list[Json]:
         environment | {"spec": environment["spec"] | {"mode": "Enforce"}}
         for environment in environments
     ]
+
+
+def get_outcome(request: Json) -> str:
+    return str(request.get("status", {}).get("outcome", "Pending"))
+
+
+def _get_condition(document: Json, kind: str) -> Json:
+    conditions = document.get("status", {}).get("conditions", [])
+    return next((each for each in conditions if each["type"] == kind), {})
+
+
+def may_wait_again(request: Json) -> bool:
+    """Whether it has expired only because it needed no approval, and is not for write access."""
+    is_write_access = request["spec"]["target"]["resource"] == "namespaces/write"
+    return _get_condition(request, "Settled").get("reason") == "NotNeeded" and not is_write_access
+
+
+def _does_status_admit(request: Json, approved_at: datetime) -> bool:
+    """Whether the status leaves an approval of this time valid ("Rounds")."""
+    match get_outcome(request):
+        case "Pending" | "Approved":
+            return True
+        case "Executed":
+            return bool(request["spec"]["operation"] == "DELETE")
+        case "Expired" if may_wait_again(request):
+            changes = [_get_condition(request, kind) for kind in ("Approved", "Settled")]
+            return all(
+                approved_at > parse_timestamp(each["lastTransitionTime"]) for each in changes
+            )
+        case _:
+            return False
 
 
 @dataclass
@@ -191,6 +223,26 @@ class Oracle:
             and key in known.keys
         ]
         return max(rounds, key=lambda document: int(document["spec"]["round"]), default=None)
+
+    def explain_why_it_must_have_ended(self, request: Json) -> str:
+        """What a running operator must have noticed about a change request; "" for nothing."""
+        if self.world.now >= parse_timestamp(request["spec"]["expiresAt"]):
+            return "its time is over"
+        known = self.opened[request["metadata"]["uid"]]
+        act = known.act
+        if len(known.keys) == 1 and self.last_round(act, *known.keys) != request:
+            return "a later round has replaced it"
+        if act.operation == "CREATE":
+            return ""
+        live = self.world.get(act.kind[1], act.name, namespace=act.namespace)
+        if live is None or live["metadata"]["uid"] != act.uid:
+            return "its target is gone"
+        ours = act.kind[0] == GROUP
+        if act.operation == "DELETE":
+            is_same = serialize_deleted_content(live, generation=ours) == act.old
+        else:
+            is_same = serialize_written_content(live, generation=ours) == act.old
+        return "" if is_same else "its target has changed"
 
     def _is_locked(self) -> bool:
         """Whether a lockdown after tampering is active and nobody has lifted it."""
@@ -561,6 +613,8 @@ class Oracle:
             return False
         if (request["metadata"]["uid"], spec["reviewer"], spec["signature"]) in self.admitted:
             return True
+        if _get_condition(approval, "Counted").get("status") == "True":
+            return True
         made = self.made.get(spec["signature"])
         if made is None or not self._counts(approval, made, request, None, now):
             return False
@@ -621,7 +675,7 @@ class Oracle:
                 and created <= parse_timestamp(request["spec"]["expiresAt"])
             ):
                 times.append(created)
-        return bool(times) and now < min(times) + window
+        return bool(times) and now < min(times) + window and _does_status_admit(request, min(times))
 
     def _is_one_person(self, one: str, other: str) -> bool:
         people = [person for name in (one, other) if (person := self.world.get("reviewers", name))]
@@ -666,7 +720,7 @@ class Oracle:
         )
         if request["spec"]["target"]["resource"] == "namespaces/write":
             window = min(window, timedelta(hours=1))
-        return now < max(moments) + window
+        return now < max(moments) + window and _does_status_admit(request, max(moments))
 
     def _counts(
         self,

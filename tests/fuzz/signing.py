@@ -14,6 +14,7 @@ from tests.fuzz.asking import ReviewStateMachine
 from tests.fuzz.choices import PEOPLE, get_signing_key
 from tests.fuzz.oracle import KnownSignature
 from tests.support.kinds import GROUP, Json
+from tests.support.replicas import WebhookReplica
 
 APPROVE: Final = f"approve@{GROUP}"
 APPROVE_LIST: Final = f"approve-list@{GROUP}"
@@ -118,15 +119,18 @@ class ApprovalStateMachine(ReviewStateMachine):
         no=st.sampled_from([0, 0, 1]),
     )
     def sign(self, data: st.DataObject, person: str, key: str, late: bool, no: int) -> None:
-        """Creates an Approval through the webhook, as reviewers do.
-
-        The webhook must not fail internally, and any Approval that it admits must be valid at that
-        moment.
-        """
         request = data.draw(st.sampled_from(self.requests()[-6:]))
-        verdict = "Reject" if no else "Approve"
+        self.submit(request, person, key, "Reject" if no else "Approve", self.replica(late))
+
+    def submit(
+        self, request: Json, person: str, key: str, verdict: str, replica: WebhookReplica
+    ) -> bool:
+        """Creates an Approval through the webhook, as reviewers do. Returns whether it is admitted.
+
+        The webhook must not fail internally.
+        """
+        no = verdict == "Reject"
         signing = get_signing_key(f"{person}-{key}")
-        replica = self.replica(late)
         text = request["spec"]["statement"]
         answer = self.story.sign(
             request["metadata"]["name"], person, verdict=verdict, key=signing, at=replica
@@ -145,3 +149,4 @@ class ApprovalStateMachine(ReviewStateMachine):
                 stored["spec"]["signature"],
                 KnownSignature(signing.public_key, key == "hard", text, purpose),
             )
+        return answer.allowed
