@@ -802,13 +802,15 @@ class Oracle:
         return in_team and (hardware or not asked.get("hardwareKeysOnly", False))
 
     def _count_extra_approvals(self, request: Json, who: OracleRequester) -> int:
-        """A human who is not a registered Reviewer needs one more approval, like a shared agent."""
+        """A machine, a shared agent, and a human who is no Reviewer need one more approval."""
+        if who.is_machine:
+            return 1
         registered = {
             name
             for each in self.world.list_objects("reviewers")
             for name in each["spec"]["usernames"]
         }
-        is_persons = who.user.username in who.sponsors if who.is_agent else not who.is_machine
+        is_persons = not who.is_agent or who.user.username in who.sponsors
         if is_persons and who.user.username not in registered:
             return 1
         asked = request["spec"]["requester"]
