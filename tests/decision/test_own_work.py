@@ -7,7 +7,8 @@ from datetime import timedelta
 
 import pytest
 
-from countersign.api.types import Change, Losses, OwnedWorkload, Target
+from countersign.api.dependents import Dependent, Dependents
+from countersign.api.types import Change, Losses, Meta, OwnedWorkload, Protect, Target
 from countersign.decision.classify import Deletion
 from countersign.decision.identify import Agent, Human
 from countersign.decision.own_work import OwnWorkCheck, get_creator
@@ -45,6 +46,8 @@ def test_deletion_skips_approval_only_if_the_requester_recently_created_the_obje
     assert not counts_as_own_work(deletion, now=NOW + HOUR + timedelta(seconds=1))
     assert not counts_as_own_work(deletion, created=None)
     assert not counts_as_own_work(deletion, at=build_environment())
+    only_data = build_environment(own_work=HOUR, protect=Protect.DATA)
+    assert counts_as_own_work(deletion, at=only_data) is (deletion is NAMESPACE)
     assert not counts_as_own_work(deletion, by="system:serviceaccount:agents:rogue")
     assert not counts_as_own_work(deletion, by=KIRO.upper()), "in other letters nobody is freed"
     assert not counts_as_own_work(replace(deletion, annotations={}), by="")
@@ -110,3 +113,47 @@ def test_owner_of_workloads_that_a_person_has_restored_is_not_own_work(deleted_u
     deletion = replace(DEPLOYMENT, target=target)
     check = OwnWorkCheck(deletion, NOW, Human("erin", ""), NOW, losses, snapshot)
     assert check.passes_in(FRESH) is expected
+
+
+OWNER = replace(DEPLOYMENT, target=Target("example.com", "v1", "apps", "shop", "x", "owner"))
+OWN_WORKLOAD = OwnedWorkload(DEPLOYMENT.kind, "x", "web", "u", KIRO, NOW)
+OWN_WORKLOADS = Losses(volumes=0, workloads=(OWN_WORKLOAD,))
+OWNERS = {
+    "its own workload": (OWN_WORKLOADS, True),
+    "that and a PVC": (replace(OWN_WORKLOADS, volumes=1), False),
+    "that and maybe a PVC": (replace(OWN_WORKLOADS, volumes=None), False),
+    "nothing": (Losses(volumes=0), False),
+    "a kind whose creator can be forged": (
+        Losses(volumes=0, workloads=(replace(OWN_WORKLOAD, kind=OWNER.kind),)),
+        False,
+    ),
+}
+
+
+@pytest.mark.parametrize(("losses", "expected"), OWNERS.values(), ids=OWNERS)
+def test_custom_resource_is_own_work_only_if_it_owns_nothing_but_own_workloads(losses, expected):
+    assert counts_as_own_work(OWNER, losses) is expected
+
+
+HOME = Target("", "v1", "namespaces", "x", uid="home")
+EARLIER_WORKLOAD = replace(DEPLOYMENT.target, uid="earlier")
+APPROVED_EARLIER = {
+    "the deletion of its workload": ({"target": EARLIER_WORKLOAD}, NOW, False),
+    "a scale to zero of its workload": ({"target": EARLIER_WORKLOAD, "operation": "UPDATE"}, NOW, True),
+    "the deletion of an object named like its namespace": ({"target": replace(EARLIER_WORKLOAD, name="x")}, NOW, True),
+    "the deletion of its namespace, which it predates": ({"target": HOME}, NOW - HOUR, True),
+    "the deletion of its namespace, and its age is unknown": ({"target": HOME}, None, False),
+    "the deletion of its namespace at an unknown time": ({"target": HOME, "meta": Meta("x")}, NOW - HOUR, False),
+}  # fmt: skip
+
+
+@pytest.mark.parametrize(
+    ("fields", "created", "expected"), APPROVED_EARLIER.values(), ids=APPROVED_EARLIER
+)
+def test_owner_is_not_own_work_if_it_may_replace_an_approved_deletion(fields, created, expected):
+    request = build_change_request(**fields)
+    snapshot = build_snapshot(request, build_approval(request))
+    dependents = Dependents((Dependent("apps", "v1", "deployments", "web", "x", "u"),))
+    losses = replace(OWN_WORKLOADS, dependents=dependents)
+    who = Agent(KIRO, ("kiro",), (), KIRO)
+    assert OwnWorkCheck(OWNER, created, who, NOW, losses, snapshot).passes_in(FRESH) is expected

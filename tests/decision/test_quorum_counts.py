@@ -10,8 +10,8 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from countersign.api.outcomes import ReviewerVerdict
-from countersign.api.types import Losses, Requester
-from countersign.decision.identify import Human
+from countersign.api.types import Losses, Requester, Subject, SubjectKind
+from countersign.decision.identify import Agent, Human
 from countersign.decision.quorum import RequestPhase, count_approvals, evaluate_change_request
 from tests.decision._signed import (
     BOTH,
@@ -32,6 +32,7 @@ from tests.support.objects import (
     build_approval,
     build_change_request,
     build_environment,
+    build_identity,
     build_person,
     build_snapshot,
     get_software_key,
@@ -42,6 +43,11 @@ T1, T2, T3 = (NOW + count * MINUTE for count in (1, 2, 3))
 
 SECOND = timedelta(seconds=1)
 HUMAN = Requester("erin@example.com", "erin@example.com")
+BY_KIRO = ONE.requester
+SHARED_BY_GROUP = build_identity("kiro", Subject(SubjectKind.GROUP, "bots"), shared=True)
+SHARED_BY_NAME = build_identity(
+    "all", Subject(SubjectKind.SERVICE_ACCOUNT, "*", "agents"), shared=True
+)
 
 
 # ── the quorum ────────────────────────────────────────────────────────────────────────────────────
@@ -149,7 +155,9 @@ def test_environments_that_match_now_apply_in_addition_to_those_named_in_the_req
 
 def test_quorum_stored_in_the_request_applies_when_its_environments_were_deleted():
     bare = build_change_request(environments=("gone",), required=2)
-    assert compute_request_state(bare, build_approval(bare)).phase is RequestPhase.PENDING
+    waiting = compute_request_state(bare, build_approval(bare))
+    assert waiting.phase is RequestPhase.PENDING
+    assert waiting.tally.remaining_reviewers == ("carol", "dave")
     assert (
         compute_request_state(bare, build_approval(bare), build_approval(bare, "carol")).phase
         is RequestPhase.USABLE
@@ -169,9 +177,14 @@ def test_quorum_stored_in_the_request_applies_when_its_environments_were_deleted
             2,
         ),
         (Requester("admin", "admin", ("kiro",), ("admin",)), (), Human("admin", ""), 2),
+        (BY_KIRO, (SHARED_BY_GROUP,), None, 2),
+        (BY_KIRO, (SHARED_BY_NAME,), None, 2),
+        (BY_KIRO, (), Agent(KIRO, ("kiro",), ("alice",), KIRO, shared=True), 2),
     ],
 )
-def test_machine_or_unregistered_human_needs_one_extra_approval(requester, objects, who, required):
+def test_requester_who_may_be_a_reviewer_needs_one_extra_approval(
+    requester, objects, who, required
+):
     request = build_change_request(requester=requester)
     assert (
         count_approvals(request, build_snapshot(request, *objects), now=LATER, who=who).required

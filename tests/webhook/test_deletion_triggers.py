@@ -145,6 +145,12 @@ def test_approval_covers_neither_another_value_nor_the_agents_own_deletion(story
     assert request_deletion(story, plural).reason is Reason.PENDING
 
 
+def test_log_names_the_agent_rule_that_required_an_approval(story):
+    create_owner_of_a_pvc(story)
+    assert update(story, "statefulsets", "web", TRACKED).log_fields["rule"] == "DeletionTrigger"
+    assert "rule" not in request_deletion(story, "statefulsets").log_fields
+
+
 def test_approval_to_scale_to_zero_does_not_cover_an_annotation_in_the_same_update(story):
     create_owner_of_a_pvc(story)
     scale = build_scale_request(story, "statefulsets", 0)

@@ -102,6 +102,12 @@ def test_dry_run_of_relabelling_out_of_an_environment_is_allowed_for_gitops_tool
     assert story.main.ask(asked).reason is Reason.PENDING
 
 
+def test_dry_run_of_a_deletion_is_denied_to_gitops_tools(story):
+    story.update_spec("protectedenvironments", "default", protectFrom="Everyone")
+    answer = story.delete(by=FLUX, dry_run=True)
+    assert (answer.allowed, answer.reason) == (False, Reason.DRY_RUN)
+
+
 @pytest.mark.parametrize(
     "key",
     [

@@ -28,6 +28,7 @@ def build_spec_update(**members):
 
 AGENT_WRITES = [
     ("reviewers", "mallory", build_reviewer_spec("mallory")),
+    ("reviewers", "invalid", build_reviewer_spec("bob")),
     ("agentidentities", "kiro", None),
     ("protectedenvironments", "default", build_spec_update(protectFrom="Everyone")),
 ]

@@ -8,9 +8,10 @@ import pytest
 
 from countersign.decision.request import Operation
 from countersign.decision.response import Reason
-from tests.support.objects import build_user_info
+from tests.support.objects import MINUTE, build_user_info
 from tests.support.oddities import keep_only_metadata
 from tests.support.replicas import KIRO_USER, WebhookScenario, get_change_request_name
+from tests.webhook._emergency import build_break_glass_update
 from tests.webhook._workloads import ERIN, build_creator_metadata
 
 RETAIN, DELETE = ({"whenDeleted": "Retain", "whenScaled": each} for each in ("Retain", "Delete"))
@@ -188,6 +189,16 @@ def test_own_scale_to_zero_that_deletes_pvcs_is_denied_exactly_if_an_environment
         metadata=build_creator_metadata(ERIN),
     )
     assert story.main.ask(build_scale_to_zero_update(story, live, ERIN, DELETE)).reason is reason
+
+
+def test_break_glass_allows_a_scale_to_zero_that_deletes_pvcs(story):
+    story.update_spec("protectedenvironments", "default", protectFrom="People")
+    spec = {**build_statefulset(DELETE)["spec"], "replicas": 2}
+    live = story.world.create("statefulsets", "db", namespace="payments", spec=spec)
+    story.world.update("protectedenvironments", "default", build_break_glass_update(story))
+    story.wait(10 * MINUTE)
+    answer = story.main.ask(build_scale_to_zero_update(story, live, ERIN, DELETE))
+    assert answer.reason is Reason.GLASS_BROKEN
 
 
 @pytest.mark.parametrize(

@@ -8,13 +8,15 @@ from dataclasses import replace
 
 import pytest
 
+from countersign.api.names import ANNOTATION_WITHDRAWN
 from countersign.api.v1alpha1 import render_change_request
 from countersign.decision.response import Reason
 from countersign.signatures.statement import (
     list_request_names,
     render_text_to_sign,
 )
-from tests.support.objects import HOUR, MINUTE, build_user_info, get_software_key
+from countersign.webhook.live_decision import CONTENDED
+from tests.support.objects import MINUTE, build_user_info, get_software_key
 from tests.support.replicas import (
     KIRO_USER,
     WebhookScenario,
@@ -22,6 +24,7 @@ from tests.support.replicas import (
     get_change_request_name,
 )
 from tests.webhook._reviews import request_and_approve_deletion
+from tests.webhook._workloads import request_deletion
 
 ADMIN = build_user_info("erin@example.com")
 
@@ -306,17 +309,28 @@ def test_namespace_approval_covers_a_pvc_deletion_only_after_an_uncached_read_co
     assert behind.ask(asked).reason is Reason.REJECTED
 
 
-def test_webhook_gives_up_and_denies_if_every_live_read_finds_a_newer_change_request(story):
-    """Each live read finds yet another round, so the webhook eventually gives up and denies."""
-    request_and_approve_deletion(story)
+def test_namespace_approval_covers_no_pvc_once_the_namespace_has_more_of_them(story):
+    story.add_namespace("shop", claims=1)
+    request_and_approve_deletion(story, "shop")
+    claim = ("persistentvolumeclaims", "data-0")
+    assert request_deletion(story, *claim, within="shop").reason is Reason.COVERED
+    story.world.create("persistentvolumeclaims", "late", namespace="shop", spec={})
+    assert request_deletion(story, *claim, within="shop").reason is Reason.PENDING
 
-    def open_another_round(what):
-        if what == "read_live":
-            story.wait(24 * HOUR)
-            story.delete(at=story.add_replica())
 
-    story.main.live.meanwhile = open_another_round
-    assert story.delete().reason is Reason.UNABLE
+@pytest.mark.parametrize("port", ["live", "requests"])
+def test_webhook_gives_up_and_denies_if_every_read_or_write_meets_a_newer_round(story, port):
+    def open_and_withdraw_a_round(_=""):
+        request = get_change_request_name(story.delete(at=story.add_replica()))
+        withdrawn = {"annotations": {ANNOTATION_WITHDRAWN: KIRO_USER.username}}
+        story.world.update("changerequests", request, lambda it: it["metadata"].update(withdrawn))
+
+    story.main.state.freeze()
+    open_and_withdraw_a_round()
+    getattr(story.main, port).meanwhile = open_and_withdraw_a_round
+    answer = story.delete()
+    assert answer.reason is Reason.UNABLE
+    assert CONTENDED in answer.message
 
 
 # ── registration ──────────────────────────────────────────────────────────────────────────────────

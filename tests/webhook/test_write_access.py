@@ -7,6 +7,7 @@ import pytest
 from countersign.api.names import ANNOTATION_WITHDRAWN
 from countersign.decision.request import Operation
 from countersign.decision.response import Reason
+from countersign.kube.api import ApiError
 from tests.support.objects import HOUR, KIRO, MINUTE, build_user_info
 from tests.support.replicas import KIRO_USER, get_change_request_name
 from tests.support.write_access import (
@@ -208,14 +209,28 @@ def test_access_is_verified_live_for_a_namespace_that_leaves_the_environment(sto
     assert "you need write access" in story.main.ask(leaving).message
 
 
-def test_owner_of_a_workload_needs_only_its_own_approval(story):
+@pytest.mark.parametrize("owned", ["deployments", "persistentvolumeclaims"])
+def test_owner_of_a_workload_or_pvc_needs_only_its_own_approval(story, owned):
     request = build_deletion(story, "configmaps")
     owner = {"apiVersion": "v1", "kind": "ConfigMap", "name": "web", "uid": request.target_uid}
     metadata = {"namespace": "shop", "ownerReferences": [owner]}
-    story.world.create("deployments", "web", namespace="shop", spec={}, metadata=metadata)
+    story.world.create(owned, "web", namespace="shop", spec={}, metadata=metadata)
+    served = {"kind": "ConfigMap", "name": "configmaps", "namespaced": True}
+    story.world.put("/api/v1", {"resources": [served]})
     story.sign(get_change_request_name(check_access(story, request)))
     assert ask_both(story, request) == (Reason.APPROVED, Reason.APPROVED)
     assert list_requested(story) == ["configmaps"]
+
+
+def test_object_that_only_might_own_a_pvc_needs_access(story):
+    """/validate would not get this deletion, so an approval of it must not replace access."""
+    request = build_deletion(story, "configmaps")
+    unreadable = {"apiVersion": "example.com/v1", "kind": "Thing", "name": "db", "uid": "db"}
+    metadata = {"namespace": "shop", "ownerReferences": [unreadable]}
+    story.world.create("persistentvolumeclaims", "db", namespace="shop", spec={}, metadata=metadata)
+    story.main.api.failing["GET", "/apis/example.com/v1"] = ApiError(500, "no")
+    assert not check_access(story, request).allowed
+    assert list_requested(story) == ["namespaces/write"]
 
 
 def test_approved_namespace_deletion_covers_only_protected_deletions(story):

@@ -155,8 +155,7 @@ class Approvers:
         teams = environment.approvals.teams
         if not teams:
             return True
-        reviewer = self.snapshot.reviewers.get(name)
-        return reviewer is not None and any(team in teams for team in reviewer.teams)
+        return any(team in teams for team in self.snapshot.reviewers[name].teams)
 
 
 def find_approvers(

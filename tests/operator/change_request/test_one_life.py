@@ -266,7 +266,9 @@ def test_approval_ends_when_its_target_changes_and_a_rollback_does_not_revive_it
     status = reconcile_requests(operator, after=SECOND)
     assert {each["reason"] for each in status["conditions"]} >= {"TargetChanged"}
     change(story, "one")
-    assert_opens_a_new_round(story, operator, ask(story), request)
+    answer = ask(story)
+    assert "its target object was changed" in answer.message
+    assert_opens_a_new_round(story, operator, answer, request)
 
 
 def test_denial_still_names_the_approval_that_a_change_of_the_target_has_ended(story, operator):
@@ -347,6 +349,7 @@ def test_request_that_a_later_round_has_replaced_ends(story, operator):
     reconcile_requests(operator, after=SECOND)
     status = get_status(story, first)
     assert (status["outcome"], status["message"]) == ("Expired", f"It was replaced by {second}.")
+    assert f"Review the one that replaces it: {second}" in story.sign(first, "carol").message
 
 
 # ── a deletion just before the end ────────────────────────────────────────────────────────────────
