@@ -14,7 +14,7 @@ from tests.support.oddities import keep_only_metadata
 from tests.support.operator import OperatorHarness
 from tests.support.replicas import get_change_request_name
 from tests.webhook._reviews import set_owner_reference
-from tests.webhook._workloads import create_object, request_deletion
+from tests.webhook._workloads import create_dependent, create_object, request_deletion
 
 
 @pytest.fixture
@@ -87,6 +87,25 @@ def test_deletions_that_require_approval_get_no_follow_up_denial(harness):
     set_owner_reference(harness.story, "persistentvolumeclaims", "data", "things")
     assert is_deletion_allowed(harness, "web", "things")
     assert is_deletion_allowed(harness, "web", "deployments")
+
+
+def test_owners_get_a_follow_up_denial_where_workloads_need_no_approval(harness):
+    story = harness.story
+    story.update_spec("protectedenvironments", "default", protect="Data")
+    create_object(story, "things", by=None)
+    create_object(story, "deployments", "db", by=None, spec={"replicas": 3})
+    create_dependent(story, "deployments", "web", "things", by=None)
+    create_dependent(story, "persistentvolumeclaims", "data", "deployments", of="db", by=None)
+    running = story.world.get("deployments", "db", namespace="payments")
+    stopped = {**running, "spec": {"replicas": 0}}
+
+    def try_both():
+        stop = harness.send_review("UPDATE", "deployments", running, stopped)
+        return is_deletion_allowed(harness, "web", "things"), stop["allowed"]
+
+    assert try_both() == (True, True)
+    assert not request_deletion(story, "persistentvolumeclaims", "data").allowed
+    assert try_both() == (False, False)
 
 
 @pytest.mark.usefixtures("waits")

@@ -1,6 +1,7 @@
 """An agent repeats an approved deletion before the operator has written its deletion record."""
 
 import asyncio
+from unittest.mock import AsyncMock
 
 import pytest
 
@@ -9,6 +10,7 @@ from tests.features.undo.history._recorded import APPROVED, HistoryHarness
 from tests.features.undo.volumes._retaining import reconcile_with_retention
 from tests.support.objects import KIRO, build_user_info
 from tests.support.operator import OperatorHarness
+from tests.webhook._reviews import request_and_approve_deletion
 
 
 @pytest.fixture
@@ -56,3 +58,18 @@ def test_slow_read_after_the_wait_asks_for_a_retry(
     answer = harness.replica.ask(approved[0])
     assert answer.reason is reason
     assert bool(harness.changes()) is answer.allowed
+
+
+@pytest.mark.parametrize(
+    ("keep_deleted", "reason"), [("1h", Reason.NOT_KEPT), ("0s", Reason.APPROVED)]
+)
+def test_namespace_deletion_waits_for_the_operator_only_if_something_is_to_be_kept(
+    harness, keep_deleted, reason, monkeypatch
+):
+    wait = AsyncMock(return_value=True)
+    monkeypatch.setattr(harness.recorder, "wait_until_deletion_can_be_recorded", wait)
+    harness.story.update_spec("protectedenvironments", "default", keepDeleted=keep_deleted)
+    request_and_approve_deletion(harness.story)
+    assert harness.story.delete(at=harness.replica).reason is reason
+    assert wait.called is (reason is Reason.NOT_KEPT)
+    assert not harness.changes()
