@@ -14,6 +14,7 @@ ALL_OBJECTS_TEXT = "every object in it, with Secrets"
 def test_status_still_lists_unrecoverable_objects_after_a_pvc_is_bound():
     story = WebhookScenario()
     operator = OperatorHarness(story.world, history=False)
+    story.world.create("persistentvolumeclaims", "ledger", namespace="payments", spec={})
     story.delete()
     assert reconcile_with_retention(operator)["kept"] == f"Lost for good: {ALL_OBJECTS_TEXT}."
     create_bound_pvc(story.world)

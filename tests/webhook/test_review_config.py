@@ -28,7 +28,6 @@ def build_spec_update(**members):
 
 AGENT_WRITES = [
     ("reviewers", "mallory", build_reviewer_spec("mallory")),
-    ("reviewers", "invalid", build_reviewer_spec("bob")),
     ("agentidentities", "kiro", None),
     ("protectedenvironments", "default", build_spec_update(protectFrom="Everyone")),
 ]
@@ -92,13 +91,14 @@ def test_approved_reviewer_update_is_allowed_only_once(story):
     )
 
 
-def test_generate_name_is_denied_when_the_creation_requires_approval(story):
+@pytest.mark.parametrize("person", ["frank", "bob"], ids=["valid", "invalid"])
+def test_generate_name_is_denied_when_the_creation_requires_approval(story, person):
     assert story.write(
         "reviewers", "dave-x7", build_reviewer_spec("dave"), by=ADMIN, generate=True
     ).allowed
     story.update_spec("protectedenvironments", "default", **CLOSED)
     answer = story.write(
-        "reviewers", "frank-x7", build_reviewer_spec("frank"), by=ADMIN, generate=True
+        "reviewers", "frank-x7", build_reviewer_spec(person), by=ADMIN, generate=True
     )
     assert answer.reason is Reason.FORBIDDEN
     assert "metadata.name" in answer.message
