@@ -25,9 +25,7 @@ def wait_until_owners_are_compiled(admin, collection, build):
     """
     name = unique_name("sentinel")
     namespace = collection.split("/")[-2]
-    owner = admin.create(
-        path("serviceaccounts", namespace=namespace), manifest("ServiceAccount", name)
-    )
+    owner = admin.create(path("configmaps", namespace=namespace), manifest("ConfigMap", name))
     body = build(name)
     body["metadata"]["ownerReferences"] = [refer_to(owner)]
     admin.create(collection, body)

@@ -145,7 +145,12 @@ def test_webhook_outage_denies_only_requests_matching_an_agent_rule(cluster, hom
 def test_admission_policies_enforce_agent_rules_while_older_webhook_pods_exist(cluster, home):
     def webhook_enforces_agent_rules():
         exercise_agent_rules(cluster, home)
-        return f"{AGENT_RULES_PATH}/" in str(cluster.api.get(CONFIGURATION))
+        # The entries for finalizers always stay, and exist once any test has added a CRD.
+        return any(
+            f"{AGENT_RULES_PATH}/" in str(entry["clientConfig"])
+            for entry in cluster.api.get(CONFIGURATION)["webhooks"]
+            if not entry["name"].startswith("agents-finalizers")
+        )
 
     older = deployment("countersign-webhook")
     older["spec"]["replicas"] = 0

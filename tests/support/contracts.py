@@ -107,13 +107,18 @@ def build_unique_name(prefix: str) -> str:
 
 
 async def create_change_request(site: AdaptersUnderTest, **fields: Any) -> ChangeRequest:
-    """Creates a change request that is unique to this test, through the ChangeRequestStore."""
-    snapshot = await site.wait_for_snapshot(lambda _: True)
-    uid = secrets.token_hex(8)
+    """Creates a change request that is unique to this test, through the ChangeRequestStore.
+
+    It is for a new namespace, because nobody can approve the deletion of one that does not exist.
+    """
+    name = build_unique_name("contract")
+    await site.create_object("namespaces", name)
+    snapshot = await site.wait_for_snapshot(lambda seen: name in seen.namespaces)
+    namespace = snapshot.namespaces[name]
     draft = build_change_request(
         cluster=snapshot.cluster,
-        target=Target("", "v1", "namespaces", "contract", "", uid),
-        change=Change(old=f"sha256:{secrets.token_hex(32)}"),
+        target=Target("", "v1", "namespaces", name, "", namespace.meta.uid),
+        change=Change(old=namespace.digest),
         expires_at=NOW + timedelta(days=36500),
         **fields,
     )
