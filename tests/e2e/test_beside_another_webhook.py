@@ -29,7 +29,9 @@ def test_history_stores_no_entry_without_its_labels_and_says_why(cluster):
     cluster.api.create(path("deployments", namespace=namespace), deployment("web", replicas=0))
     body = manifest("ConfigMap", "settings", data={"mode": "old"})
     cluster.api.create(path("configmaps", namespace=namespace), body)
-    cluster.approve(cluster.delete("kiro", web).held())
+    cluster.approve(request := cluster.delete("kiro", web).held())
+    # Only a deletion whose `undo` the operator has promised is denied.
+    assert "a copy of it" in cluster.wait_for(request, "Approved")["kept"]
 
     with drop_our_metadata(cluster.api, in_namespace(STORE)):
         for url in (web, settings):
