@@ -284,6 +284,14 @@ async def test_replayed_reviews_cannot_flood_the_reserved_share(world, webhook, 
     assert read_stored_lines(world) == webhook.lines
 
 
+async def test_long_removals_are_not_reserved_and_displace_no_short_one(world, webhook):
+    for _ in range(200):
+        webhook.log(**_REMOVAL, pod="x" * 1800)
+    short = webhook.log(**_REMOVAL, pod="x" * 1400)
+    await webhook.writer.flush()
+    assert read_share(world, "reserved") == [short]
+
+
 async def test_other_reviewers_requests_and_days_are_reserved_too(world, webhook):
     webhook.log(**_VOTE)
     webhook.log(**{**_VOTE, "reviewers": ["carol"]})

@@ -320,7 +320,11 @@ def test_only_the_first_write_takes_space_beside_the_stored_approvals(access):
     for _ in range(3):
         check_access(access.story)
     reserved = ReservedRecords()
-    assert [reserved.select(record, 0) for record in access.read_log()[-3:]] == [True, False, False]
+    assert [reserved.select(record, "", 0) for record in access.read_log()[-3:]] == [
+        True,
+        False,
+        False,
+    ]
 
 
 def test_report_of_a_log_counts_access_once_with_the_time_of_its_approval(access):

@@ -41,15 +41,19 @@ def test_record_says_who_removed_what(story, plural, name):
 @pytest.mark.parametrize(
     "how",
     [
-        {"by": KIRO_USER},
         {"dry_run": True},
         {"operation": Operation.UPDATE},
         {"plural": "namespaces", "name": "payments"},
     ],
-    ids=["agent", "dry run", "update", "another kind"],
+    ids=["dry run", "update", "another kind"],
 )
 def test_other_requests_get_no_record(story, how):
     assert remove(story, **how) == []
+
+
+def test_removal_by_an_agent_is_recorded_since_no_other_entry_may_know_it_yet(story):
+    [record] = remove(story, by=KIRO_USER)
+    assert (record["kind"], record["agents"]) == ("Agent", ["kiro"])
 
 
 def test_removal_is_recorded_before_the_cache_is_ready(story, monkeypatch):

@@ -2,14 +2,14 @@
 
 Once an AgentIdentity is gone, the webhook no longer sees what its ServiceAccount deletes. So the log
 must say who removed it, and when (invariant 11). Nothing is decided here: every request is allowed,
-as it is while the webhook is down.
+as it is while the webhook is down. That includes an agent's: if the webhook configuration does not
+know the agent yet, this is the only call.
 """
 
 from contextlib import suppress
 from typing import Final
 
 from countersign.api.protected_kinds import CONFIG_KINDS
-from countersign.decision.identify import Agent
 from countersign.decision.request import Operation, Request
 from countersign.decision.response import AdmissionAnswer, Reason
 from countersign.decision.verdict import AllowVerdict
@@ -28,7 +28,5 @@ def log_removal(dependencies: WebhookDependencies, request: Request) -> Admissio
     answer = _ALLOW
     with suppress(CannotDecideError):  # Without a cache, the record has only the username.
         snapshot = dependencies.state.snapshot()
-        if isinstance(snapshot.identify(request.user), Agent):
-            return _ALLOW  # /validate gets this request too, and records its denial.
         answer = build_allow(request, snapshot, AllowVerdict(Reason.NOT_HELD))
     return dependencies.record_decision(request, answer, seconds=0) or answer

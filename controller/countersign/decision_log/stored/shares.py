@@ -13,6 +13,8 @@ from countersign.kube.document import get_string
 _USES: Final = frozenset({Reason.APPROVED, Reason.COVERED, Reason.CONFIRMED, Reason.HAS_ACCESS})
 _MAX_BREAK_GLASS_DECISIONS: Final = 200
 _MAX_REMOVALS: Final = 200
+_REMOVAL_LENGTH_LIMIT: Final = 2000
+"""Anybody can forge a removal, and a few long ones would fill the share."""
 _MAX_REMEMBERED: Final = 10_000
 _REMEMBER_SECONDS: Final = 24 * 3600
 
@@ -42,7 +44,7 @@ class ReservedRecords:
         self._counts: dict[Hashable, int] = {}
         self._counted_since = 0.0
 
-    def select(self, record: Mapping[str, object], now: float) -> bool:
+    def select(self, record: Mapping[str, object], line: str, now: float) -> bool:
         """Whether the record gets a second copy. `now` is in seconds, on a monotonic clock."""
         if "glass" in record or "suspension" in record or record.get("reason") == COUNTED:
             return True
@@ -59,7 +61,9 @@ class ReservedRecords:
         if reason == Reason.GLASS_BROKEN:
             return self._count(reason, now) <= _MAX_BREAK_GLASS_DECISIONS
         if record.get("operation") == "DELETE" and get_string(record, "target", "group") == GROUP:
-            return self._count("removal", now) <= _MAX_REMOVALS
+            return (
+                len(line) < _REMOVAL_LENGTH_LIMIT and self._count("removal", now) <= _MAX_REMOVALS
+            )
         return False
 
     def _count(self, fact: Hashable, now: float) -> int:

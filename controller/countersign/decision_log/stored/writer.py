@@ -172,7 +172,7 @@ class StoredLogWriter:
             return
         self._chain = chain
         self._writers[Share.ALL].queue.add(line)
-        if self._reserved.select(record, self._clock.monotonic()):
+        if self._reserved.select(record, line, self._clock.monotonic()):
             self._writers[Share.RESERVED].queue.add(line)
 
     def get_failure(self) -> str:
