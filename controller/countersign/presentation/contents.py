@@ -45,7 +45,7 @@ def summarize_namespace_objects(change_request: RequestView, *, skip_pvcs: bool)
     """Counts the target's objects, as in "2 Deployments, 1 Service, 4 Pods"."""
     if not change_request.target.is_namespace:
         kind = format_kind(change_request.target)
-        return "1 object" if kind == change_request.target.resource else f"1 {kind}"
+        return "1 object" if kind == change_request.target.kind else f"1 {kind}"
     skipped = ["persistentvolumeclaims"] if skip_pvcs else []
     # Callers say that these objects are restorable, and have just named the pods that are not.
     has_lost_pods = names_lost_pod(change_request.retention)

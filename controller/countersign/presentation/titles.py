@@ -60,6 +60,7 @@ KIND_NAMES: Final = {
 
 
 def format_kind(target: TargetView) -> str:
+    """Our name for the kind, or else `RESOURCE.GROUP`, since several groups may have that resource."""
     if target.kind in KIND_NAMES:
         return KIND_NAMES[target.kind]
     from countersign.api.deployers import SOURCES  # noqa: PLC0415  # imported lazily: slow to load
@@ -69,7 +70,7 @@ def format_kind(target: TargetView) -> str:
     kind = GroupResource(target.group, target.resource)
     if kind in KINDS:
         return KINDS[kind].display_name
-    return next((name for name, source in SOURCES.items() if source == kind), target.resource)
+    return next((name for name, source in SOURCES.items() if source == kind), target.kind)
 
 
 def format_target(target: TargetView) -> str:
