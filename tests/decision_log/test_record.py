@@ -214,6 +214,14 @@ TABLE = {
         lambda x: [*x[:3], x[3].replace('"target":{', '"target":{"name":"other",')],
         ["A record has a duplicate JSON key, so parsers could read it differently."],
     ),
+    "a member twice, in a record without nested objects": (
+        lambda x: [*x, '{"seq":9,"seq":4,"prev":"","hash":""}'],
+        ["A record has a duplicate JSON key, so parsers could read it differently."],
+    ),
+    "a member twice, and so in each nested object": (
+        lambda x: [*x, '{"seq":9,"seq":4,"prev":"","hash":"","target":{"name":"a","name":"b"}}'],
+        ["A record has a duplicate JSON key, so parsers could read it differently."],
+    ),
     "its hash changed": (
         lambda x: [x[0], change_fields(x[1], hash=FAR), *x[2:]],
         [f"Record 1 of {P1} {CHANGED}", f"Record 1 of {P1} is missing."],

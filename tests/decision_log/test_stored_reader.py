@@ -74,6 +74,13 @@ async def test_oldest_segment_of_a_ring_that_has_wrapped_may_not_be_deleted(worl
     assert list_faults(world) == [f"The segment before {second} was deleted before it expired."]
 
 
+async def test_newest_segment_cannot_hide_the_others_by_calling_them_overwritten(world, webhook):
+    newest = list_segments(world)[-1]
+    spec = {**newest["spec"], "overwritten": newest["spec"]["number"]}
+    world.put(f"{COLLECTION}/all-3", {**newest, "spec": spec})
+    assert list_faults(world)[0].startswith("Segment all-3 was changed")
+
+
 @pytest.mark.parametrize("slots", [[3], [2, 3], [0, 1, 2, 3]])
 async def test_deleted_end_is_a_fault_once_its_process_writes_again(world, webhook, slots):
     for slot in slots:
