@@ -269,7 +269,8 @@ def _search_source(pattern: str) -> list[str]:
 
 def _list_decision_log_fields() -> list[str]:
     """Returns the fields that the webhook logs for an agent's denied, approved and allowed
-    deletion, for a signature over a list, and for a human's deletion in a trial.
+    deletion, for a signature over a list, for a human's deletion in a trial, and for the deletion
+    of a terminating object.
     """
     story = WebhookScenario()
     story.add_namespace("shop")
@@ -279,6 +280,9 @@ def _list_decision_log_fields() -> list[str]:
     story.delete()
     story.add_environment("trial", protectFrom="People", mode="Audit")
     story.delete(by=build_user_info("alice@example.com"))
+    terminating = {"deletionTimestamp": "2026-11-22T21:00:00Z"}
+    story.world.update("namespaces", "payments", lambda old: old["metadata"].update(terminating))
+    story.delete()
     return sorted(
         {path for line in story.main.log.lines for path in _list_field_paths(json.loads(line))}
     )

@@ -121,6 +121,14 @@ def test_logged_removal_is_named_as_a_change_that_may_have_ended_protection(
     assert "alice@example.com removed" in removal
 
 
+@pytest.mark.parametrize("commit", ["dea96f50", "8a57ad8b", "proofs"])
+def test_deletions_with_proofs_stay_signed(commit: str, capsys: pytest.CaptureFixture[str]) -> None:
+    assert main(["log", "deletions", "-o", "json", str(STORED / commit / "decisions.log")]) == 0
+    rows = [json.loads(line) for line in capsys.readouterr().out.splitlines()]
+    assert any(row["signedBy"] for row in rows)
+    assert [row for row in rows if row["unproven"]] == []
+
+
 def test_pvc_that_the_target_only_uses_is_read_as_one_that_may_survive() -> None:
     objects = {each["metadata"]["name"]: each for each in load_stored_objects("47a7c422")}
     request = parse_change_request_view(objects["delete-scyllaclusters-shop-database-db-c9f89ec8"])

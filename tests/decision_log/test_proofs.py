@@ -3,6 +3,7 @@
 import hashlib
 import json
 import os
+import shlex
 import shutil
 import subprocess
 import sys
@@ -15,6 +16,9 @@ from countersign.__main__ import main
 from countersign.api.types import Change, Target
 from countersign.decision.passkeys import WebUiConfig
 from countersign.decision_log.proofs.writer import build_proof
+from countersign.decision_log.record import ChainHead
+from countersign.kube.clock import SystemClock
+from countersign.kube.times import render_time_microseconds
 from countersign.signatures.ssh_key import parse_public_key
 from tests.docs.pages import load_page
 from tests.support.authenticator import SoftwareAuthenticator
@@ -364,6 +368,40 @@ def test_manual_proves_an_approval_for_its_key_and_text_alone(story, tmp_path, c
     [command] = PAGE.section("Check the keys").blocks("sh")
     output = run(f'kubectl() {{ "$@"; }}; {command.text}', log, key).stdout
     assert f"bob: {count} signed with {parse_public_key(key.public_key).fingerprint}" in output
+
+
+@needs_jq
+@pytest.mark.parametrize(
+    ("flaw", "passes"),
+    [
+        ("", True),
+        ("own work", False),
+        ("unproven", False),
+        ("unreadable", False),
+        ("stopped", False),
+    ],
+)
+def test_manuals_nightly_job_passes_only_on_a_current_log_of_signed_deletions(
+    story, tmp_path, flaw, passes
+):
+    vote, deletion = approve_and_delete(story)
+    records = {
+        "own work": [vote, deletion, {**deletion, "reason": "OwnWork"}],
+        "unproven": [deletion],
+    }.get(flaw, [vote, deletion])
+    age = timedelta(hours=26 if flaw == "stopped" else 24)
+    time = render_time_microseconds(SystemClock().now() - age)
+    head, lines = ChainHead("webhook-a", "p1"), []
+    for record in records:
+        del record["hash"]
+        line, head = head.append({**record, "time": time})
+        lines.append(line)
+    if flaw == "unreadable":
+        (tmp_path / "decisions.log.1.gz").write_bytes(b"\x1f\x8b")
+    [job] = PAGE.section("Check every night").blocks("sh")
+    script = f'kubectl() {{ "$@"; }}; {job.text}'
+    ran = run_as_auditor(f"bash -c {shlex.quote(script)}", tmp_path, "\n".join(lines), "")
+    assert (ran.returncode == 0) is passes, ran.stderr
 
 
 @needs_jq

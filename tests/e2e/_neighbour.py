@@ -1,4 +1,4 @@
-"""Another project's mutating webhook, which drops Countersign's labels and annotations."""
+"""Other projects' webhooks: one drops Countersign's labels and annotations, one denies deletions."""
 
 import base64
 import json
@@ -14,20 +14,26 @@ from tests.controlplane.objects import manifest, unique_name
 from tests.controlplane.pki import Authority
 from tests.controlplane.sentinel import wait_for_admission_reload
 
+FROZEN = "A change freeze is in force."
+
+
+def _drop_our_metadata(request):
+    patch = [
+        {"op": "remove", "path": f"/metadata/{member}/{key.replace('/', '~1')}"}
+        for member in ("labels", "annotations")
+        for key in request["object"]["metadata"].get(member, {})
+        if key.startswith(f"{OURS}/")
+    ]
+    if not patch:
+        return {"allowed": True}
+    encoded = base64.b64encode(json.dumps(patch).encode()).decode()
+    return {"allowed": True, "patchType": "JSONPatch", "patch": encoded}
+
 
 class _Handler(BaseHTTPRequestHandler):
     def do_POST(self):
         request = json.loads(self.rfile.read(int(self.headers["Content-Length"])))["request"]
-        patch = [
-            {"op": "remove", "path": f"/metadata/{member}/{key.replace('/', '~1')}"}
-            for member in ("labels", "annotations")
-            for key in request["object"]["metadata"].get(member, {})
-            if key.startswith(f"{OURS}/")
-        ]
-        response = {"uid": request["uid"], "allowed": True}
-        if patch:
-            encoded = base64.b64encode(json.dumps(patch).encode()).decode()
-            response |= {"patchType": "JSONPatch", "patch": encoded}
+        response = {"uid": request["uid"], **self.server.answer(request)}
         review = manifest("AdmissionReview", "", api="admission.k8s.io/v1", response=response)
         body = json.dumps(review).encode()
         self.send_response(200)
@@ -41,7 +47,7 @@ class _Handler(BaseHTTPRequestHandler):
 
 
 @contextmanager
-def _serve():
+def _serve(answer):
     """Yields the `clientConfig` of a server on loopback."""
     with TemporaryDirectory() as folder:
         certificate = Path(folder, "ca.crt")
@@ -50,6 +56,7 @@ def _serve():
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
     authority.server([], ["127.0.0.1"]).load_into(context)
     with ThreadingHTTPServer(("127.0.0.1", 0), _Handler) as server:
+        server.answer = answer
         server.socket = context.wrap_socket(server.socket, server_side=True)
         thread = threading.Thread(target=server.serve_forever)
         thread.start()
@@ -61,33 +68,48 @@ def _serve():
 
 
 @contextmanager
+def _register(admin, kind, operations, condition, answer, **fields):
+    """Lets `answer` decide on the requests for which the CEL `condition` holds."""
+    rule = {"apiGroups": ["*"], "apiVersions": ["*"], "operations": operations, "resources": ["*"]}
+    with ExitStack() as stack:
+        webhook = {
+            "name": "tidy.example.com",
+            "clientConfig": stack.enter_context(_serve(answer)),
+            "rules": [rule],
+            "matchConditions": [{"name": "selected", "expression": condition}],
+            "sideEffects": "None",
+            "admissionReviewVersions": ["v1"],
+            **fields,
+        }
+        body = manifest(kind, unique_name("tidy"), webhooks=[webhook])
+        stack.callback(wait_for_admission_reload, admin)  # It is called for a moment longer.
+        stack.enter_context(admin.temporary(path(f"{kind.lower()}s"), body))
+        wait_for_admission_reload(admin)
+        yield
+
+
 def drop_our_metadata(admin, condition):
     """Drops them from each write for which the CEL `condition` holds.
 
     The API server calls this webhook again if another one has changed the object, as Kyverno's
     asks for. Its name sorts last, so that it then runs after ours.
     """
-    rule = {
-        "apiGroups": ["*"],
-        "apiVersions": ["*"],
-        "operations": ["CREATE", "UPDATE"],
-        "resources": ["*"],
-    }
-    with ExitStack() as stack:
-        webhook = {
-            "name": "tidy.example.com",
-            "clientConfig": stack.enter_context(_serve()),
-            "rules": [rule],
-            "matchConditions": [{"name": "selected", "expression": condition}],
-            "reinvocationPolicy": "IfNeeded",
-            "sideEffects": "None",
-            "admissionReviewVersions": ["v1"],
-        }
-        body = manifest("MutatingWebhookConfiguration", unique_name("tidy"), webhooks=[webhook])
-        stack.callback(wait_for_admission_reload, admin)  # It is called for a moment longer.
-        stack.enter_context(admin.temporary(path("mutatingwebhookconfigurations"), body))
-        wait_for_admission_reload(admin)
-        yield
+    return _register(
+        admin,
+        "MutatingWebhookConfiguration",
+        ["CREATE", "UPDATE"],
+        condition,
+        _drop_our_metadata,
+        reinvocationPolicy="IfNeeded",
+    )
+
+
+def freeze_deletions(admin, condition):
+    """Denies each deletion for which the CEL `condition` holds. Our webhook is asked too."""
+    denial = {"allowed": False, "status": {"message": FROZEN}}
+    return _register(
+        admin, "ValidatingWebhookConfiguration", ["DELETE"], condition, lambda _: denial
+    )
 
 
 def in_namespace(name):

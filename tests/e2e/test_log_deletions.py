@@ -2,9 +2,12 @@
 
 import json
 
+import pytest
+
 from tests.controlplane import waiting
 from tests.controlplane.api import path
 from tests.controlplane.objects import deployment, manifest, unique_name
+from tests.e2e._neighbour import FROZEN, freeze_deletions, in_namespace
 from tests.e2e.people import create_config_resources
 from tests.support.person import ShellUser
 
@@ -17,24 +20,39 @@ def list_deletions(cluster, folder, flags=""):
     return list(map(json.loads, (folder / "rows").read_text().splitlines())), ran.text
 
 
+@pytest.mark.local_only(reason="the API server calls the test's webhook on loopback")
 def test_rows_are_the_objects_that_an_agent_has_removed(cluster, tmp_path):
     agent = cluster.new_agent(unique_name("audited"))
+    second = cluster.new_agent(unique_name("second"))
     shop = cluster.namespace("shop")
     deployments = path("deployments", namespace=shop)
     urls = {"namespace": path("namespaces", shop)}
-    for name in ("own", "tried", "collected", "approved", "denied", "covered", "persons"):
-        creator = agent if name in ("own", "tried", "collected") else "alice"
+    creators = dict.fromkeys(("own", "tried", "collected", "retried", "lingering"), agent)
+    creators |= dict.fromkeys(("approved", "denied", "covered", "persons"), "alice")
+    for name, creator in {**creators, "contested": second}.items():
         body = deployment(name, replicas=0)
         body["metadata"]["labels"] = {"role": name}
+        if name == "lingering":
+            body["metadata"]["finalizers"] = ["example.com/slow"]
         cluster.send(creator, "POST", deployments, body).passed()
         urls[name] = f"{deployments}/{name}"
     uids = {name: cluster.api.get(url)["metadata"]["uid"] for name, url in urls.items()}
     settings = path("configmaps", namespace=shop)
     cluster.send(agent, "POST", settings, manifest("ConfigMap", "unprotected")).passed()
 
+    cluster.approve(cluster.delete(agent, urls["contested"]).held())
+    with freeze_deletions(cluster.api, in_namespace(shop)):
+        for name in ("contested", "retried"):
+            assert FROZEN in cluster.delete(agent, urls[name]).message
+    cluster.delete(second, urls["contested"]).passed()
+    lingering = urls.pop("lingering")
+    for requester in ("alice", agent):
+        cluster.delete(requester, lingering).passed()
+    cluster.patch("alice", lingering, {"metadata": {"finalizers": None}}).passed()
     cluster.delete("alice", urls.pop("persons")).passed()
     cluster.delete(agent, f"{settings}/unprotected").passed()
     cluster.delete(agent, urls["own"]).passed()
+    cluster.delete(agent, urls["retried"]).passed()
     cluster.delete(agent, urls["tried"], dry_run=True).passed()
     cluster.send(agent, "DELETE", deployments, labelSelector="role=collected").passed()
     cluster.send_with_approval(lambda: cluster.delete(agent, urls["approved"])).passed()
@@ -50,16 +68,23 @@ def test_rows_are_the_objects_that_an_agent_has_removed(cluster, tmp_path):
         lambda: uids["namespace"] in str(list_deletions(cluster, tmp_path, f"--agent {agent}")),
         "the last deletion was to be stored",
     )
-    rows, notes = list_deletions(cluster, tmp_path, f"--agent {agent}")
+    rows, notes = list_deletions(cluster, tmp_path, f"-n {shop}")
     assert {row["target"]["uid"] for row in rows} == removed
-    assert [(row["target"]["name"], row["reason"], row["signedBy"]) for row in rows] == [
-        ("own", "OwnWork", []),
-        ("collected", "OwnWork", []),
-        ("approved", "Approved", ["bob"]),
-        ("covered", "CoveredByNamespace", ["bob"]),
-        (shop, "Approved", ["bob"]),
+    shown = [
+        (row["target"]["name"], *row["agents"], row["reason"], row["signedBy"]) for row in rows
     ]
-    assert "5 deletions were allowed: 3 signed, 0 unproven, 2 without approval." in notes
+    assert shown == [
+        ("contested", agent, "Approved", ["bob"]),  # The other webhook has denied this one.
+        ("contested", second, "OwnWork", []),
+        ("own", agent, "OwnWork", []),
+        ("retried", agent, "OwnWork", []),
+        ("collected", agent, "OwnWork", []),
+        ("approved", agent, "Approved", ["bob"]),
+        ("covered", agent, "CoveredByNamespace", ["bob"]),
+        (shop, agent, "Approved", ["bob"]),
+    ]
+    assert "8 deletions were allowed: 4 signed, 0 unproven, 4 without approval." in notes
+    assert "Not listed: 1 deletion of an object that was already terminating." in notes
 
 
 def test_removal_that_needs_no_approval_has_one_record(cluster, tmp_path):

@@ -8,6 +8,7 @@ The plugin reads a log back, often after a log collector has reformatted it. `fi
 and splits it into entries, and `collector_formats.py` extracts the records from those. Then:
 
 - `reader.py` formats the records for people, and `filters.py` selects among them.
+- `periods.py` finds out which times the log covers.
 - `verification.py` checks each record's hash, and that the chains are complete.
 - `proofs/` checks the reviewers' signatures, which the records of their Approvals carry.
 - `deletions.py` finds what agents deleted, and compares each object (`targets.py`) with the proofs.

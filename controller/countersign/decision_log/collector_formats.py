@@ -22,6 +22,14 @@ class NoRecordError(CountersignError):
     """The input contains no decision record. The message says what the input looks like instead."""
 
 
+class EmptyLogError(NoRecordError):
+    """The input is empty, as a file is just after its rotation."""
+
+
+class MixedFormatsError(CountersignError):
+    """A part of the input has another format than its start, and so cannot be read."""
+
+
 class ExtractedRecord(NamedTuple):
     """A decision record extracted from a log."""
 
@@ -57,6 +65,12 @@ _CSV_CELL: Final = re.compile(r'\{""(?>[^"]++|"")*+')
 
 _HASH_FIELD: Final = ',"hash":"'
 _HASH_SUFFIX_LENGTH: Final = len(_HASH_FIELD) + 64 + len('"}')
+
+_BINARY_TEXT: Final = re.compile(r"[\x00-\x08\x0e-\x1a\x1c-\x1f]|[^\x00-\x7f]{100}")
+"""Finds compressed data, or text in another encoding, after it was decoded as UTF-8 or UTF-16."""
+
+_PART_OF_RECORD: Final = re.compile(r'(?:\bhash\W{1,12}|\A")[0-9a-f]{64}')
+"""Finds a record's hash in one line of an indented document, or as a JSON string of its own."""
 
 _COLLECTOR_FIELDS: Final = frozenset(
     [
@@ -95,7 +109,6 @@ _MAX_DEPTH: Final = 12
 _SAMPLE_CHARS: Final = 1000
 
 _FORMAT_HINTS: Final = (
-    (r"\s*\Z", "It is empty"),
     (r"PK\x03\x04", "It looks like a zip archive: unpack it first"),
     (
         r"(?s).*audit\.k8s\.io/",
@@ -128,20 +141,41 @@ def extract_records(
     Other text is ignored, because `kubectl logs` mixes in what the processes write to stderr.
     `should_skip_line` is asked only about lines that are exactly as the webhook wrote them.
 
-    Raises NoRecordError at the end if there was no record.
+    Raises NoRecordError at the end if there was no record, and MixedFormatsError if only some of
+    them could be read.
     """
-    start, any_record = "", False
+    start = ""
+    any_record = False
+    has_other_format = False
     for entry in log_entries:
         if should_skip_line and _is_raw_webhook_log_line(entry) and should_skip_line(entry):
             any_record = True
             continue
-        for found in extract_records_from_collector_entry(entry):
+        records = extract_records_from_collector_entry(entry)
+        has_other_format |= _has_other_format(entry, has_records=bool(records))
+        for found in records:
             any_record |= bool(found.members)
             yield found
         if not any_record and len(start) < _SAMPLE_CHARS:
             start += entry[:_SAMPLE_CHARS]
+    if not any_record and not start.strip():
+        raise EmptyLogError("It is empty.")
     if not any_record:
         raise NoRecordError(f"{_guess_input_format(start)}.")
+    if has_other_format:
+        raise MixedFormatsError(
+            "A part of it has another format, compression or encoding than its start. If you joined several files, pass each as an argument instead."
+        )
+
+
+def _has_other_format(log_entry: str, *, has_records: bool) -> bool:
+    """Whether an entry has records that we cannot extract, because of how it was decoded or split."""
+    before_quotes = log_entry.partition('"')[0]  # In quotes, an agent can write anything.
+    is_binary = _BINARY_TEXT.search(before_quotes)
+    is_part = (
+        not has_records and not log_entry.startswith("{") and _PART_OF_RECORD.search(log_entry)
+    )
+    return bool(is_binary or is_part) and not _STDERR_PREFIX.search(log_entry)
 
 
 def _is_raw_webhook_log_line(log_entry: str) -> bool:

@@ -1,22 +1,23 @@
 """Reads log files as people save them: compressed, in UTF-16, or as one large JSON document."""
 
 import contextlib
+import gzip
 import io
 import json
 import re
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from importlib import import_module
-from typing import Final
+from typing import Any, Final
 
 from countersign.kube.errors import CountersignError
 
-_COMPRESSION_MODULES: Final = {
-    b"\x1f\x8b": "gzip",
-    b"BZh": "bz2",
-    b"\xfd7zXZ\x00": "lzma",
-    b"\x28\xb5\x2f\xfd": "compression.zstd",
+_GZIP_MAGIC: Final = b"\x1f\x8b"
+_DECOMPRESSORS: Final = {
+    b"BZh": ("bz2", "BZ2Decompressor"),
+    b"\xfd7zXZ\x00": ("lzma", "LZMADecompressor"),
+    b"\x28\xb5\x2f\xfd": ("compression.zstd", "ZstdDecompressor"),
 }
-"""The first bytes of compressed files, and the module that reads them."""
+"""The first bytes of other compressed files, and the module and class that read them."""
 
 _CHUNK_CHARS: Final = 1 << 21
 """The number of characters to read at a time from a JSON document. No record is longer."""
@@ -53,21 +54,59 @@ class EndlessLineError(Exception):
     """The input goes on for `_MAX_LINE_CHARS` without the end of a line or of a JSON value."""
 
 
+class _DecompressedStream(io.RawIOBase):
+    """Reads one compressed file, or several in a row, and fails if other data follows them.
+
+    `bz2.open` and its siblings would drop such data in silence.
+    """
+
+    def __init__(self, stream: io.BufferedReader, new_decompressor: Callable[[], Any]) -> None:
+        self._stream = stream
+        self._new_decompressor = new_decompressor
+        self._decompressor = new_decompressor()
+
+    def readable(self) -> bool:
+        return True
+
+    def readinto(self, buffer: Any) -> int:
+        output = b""
+        while not output:
+            data = b""
+            if self._decompressor.eof:
+                data = self._decompressor.unused_data or self._stream.read1()
+                if not data:
+                    return 0
+                self._decompressor = self._new_decompressor()
+            elif self._decompressor.needs_input:
+                data = self._stream.read1()
+                if not data:
+                    raise EOFError("the compressed data ends too early")
+            output = self._decompressor.decompress(data, len(buffer))
+        buffer[: len(output)] = output
+        return len(output)
+
+
 def open_log_as_text(stream: io.BufferedReader, name: str) -> io.TextIOWrapper:
     """Opens a log as text, and decompresses it if necessary.
 
     Raises CountersignError for a compression that this Python cannot read.
     """
     start = stream.peek(6)[:6]
-    for magic, module in _COMPRESSION_MODULES.items():
+    if start.startswith(_GZIP_MAGIC):
+        return open_log_as_text(
+            io.BufferedReader(gzip.open(stream)), name
+        )  # The caller closes the text.
+    for magic, (module, class_name) in _DECOMPRESSORS.items():
         if start.startswith(magic):
             try:
-                opened = io.BufferedReader(import_module(module).open(stream))
+                decompressor = getattr(import_module(module), class_name)
             except ModuleNotFoundError:
                 raise CountersignError(
                     f"{name} is compressed with zstd, which needs Python 3.14. Run zstd -d first."
                 ) from None
-            return open_log_as_text(opened, name)
+            return open_log_as_text(
+                io.BufferedReader(_DecompressedStream(stream, decompressor)), name
+            )
     return io.TextIOWrapper(stream, _detect_encoding(start), "replace")
 
 
@@ -94,7 +133,7 @@ def read_log_entries(text: io.TextIOWrapper) -> Iterator[str]:
 
 
 def _split_json_document(text: io.TextIOWrapper, buffer: str) -> Iterator[str]:
-    """Yields the values in a JSON document.
+    """Yields the values in a JSON document, and any other text between them.
 
     A value that is larger than one chunk is split into the values that it contains.
     """
@@ -109,9 +148,12 @@ def _split_json_document(text: io.TextIOWrapper, buffer: str) -> Iterator[str]:
                 raise EndlessLineError
             buffer, position, misses, ended = buffer[position:] + more, 0, 0, not more
         found = opening.search(buffer, position)
+        start = found.start() if found else len(buffer)
+        if other_text := buffer[position:start].strip(" \t\r\n,:]}"):
+            yield other_text
         if not found and ended:
             return
-        start, position = found.span() if found else (0, len(buffer))
+        position = found.end() if found else len(buffer)
         if found:
             try:
                 _, position = decoder.raw_decode(buffer, start)

@@ -1,7 +1,9 @@
-"""Selects the records of one agent, namespace or change request."""
+"""Selects the records of one agent, namespace, change request or period."""
 
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 
+from countersign.decision_log.collector_formats import parse_timestamp
+from countersign.decision_log.periods import Period
 from countersign.kube.document import JsonObject, get_list, get_mapping, get_string
 
 
@@ -14,8 +16,13 @@ class RecordFilter:
     namespace: str = ""
     change_request: str = ""
     """Its name, or a part of it."""
+    period: Period = field(default_factory=Period)
+    """It excludes its end, so that no record is in two consecutive periods."""
 
     def matches(self, record: JsonObject) -> bool:
+        moment = parse_timestamp(get_string(record, "time"))  # An unreadable time hides nothing.
+        if moment and not self.period.start <= moment < self.period.end:
+            return False
         if self.agent and self.agent not in _list_agent_names(record):
             return False
         if self.namespace and self.namespace != _get_namespace(record):

@@ -5,11 +5,12 @@
 
 from collections import defaultdict
 from collections.abc import Callable, Iterable, Iterator
-from datetime import UTC, datetime
+from datetime import datetime
 from typing import Final
 
 from countersign.api.outcomes import COUNTED
 from countersign.decision_log.collector_formats import extract_records, parse_timestamp
+from countersign.decision_log.periods import EARLIEST_TIME
 from countersign.decision_log.verification import compute_record_digest
 from countersign.kube.document import (
     JsonObject,
@@ -19,7 +20,6 @@ from countersign.kube.document import (
     render_canonical_json,
 )
 
-EARLIEST_TIME: Final = datetime.min.replace(tzinfo=UTC)
 _CHAIN_FIELDS: Final = frozenset({"time", "replica", "process", "seq", "prev", "hash"})
 
 
@@ -36,7 +36,7 @@ def read_records(
     approvals.
 
     If any lines were unreadable, `on_unreadable` is called at the end with their number. Raises
-    NoRecordError.
+    CountersignError.
     """
     earliest = since.isoformat()[:19]
 
@@ -74,18 +74,23 @@ def read_records(
         on_unreadable(unread)
 
 
-def skip_repeated_records(records: Iterable[JsonObject]) -> Iterator[JsonObject]:
-    """Yields each record once. Log collectors resend some after a failure."""
-    # Digests with the same first two bytes share a bytearray, in which each takes 16 bytes. In a
-    # set, each would take about 100.
-    seen: defaultdict[bytes, bytearray] = defaultdict(bytearray)
-    for record in records:
+class SeenRecords:
+    """Recognises repeated records. Log collectors resend some after a failure."""
+
+    def __init__(self) -> None:
+        # Digests with the same first two bytes share a bytearray, in which each takes 16 bytes. In
+        # a set, each would take about 100.
+        self._buckets: defaultdict[bytes, bytearray] = defaultdict(bytearray)
+
+    def add(self, record: JsonObject) -> bool:
+        """Returns whether the record is new."""
         digest = bytes.fromhex(compute_record_digest(record))
-        bucket = seen[digest[:2]]
+        bucket = self._buckets[digest[:2]]
         fingerprint = digest[-16:]
-        if fingerprint not in bucket:
-            bucket.extend(fingerprint)
-            yield record
+        if fingerprint in bucket:
+            return False
+        bucket.extend(fingerprint)
+        return True
 
 
 def format_record_time(time: str) -> str:

@@ -20,6 +20,7 @@ from typing import Final, Protocol
 from countersign.decision.identify import Agent
 from countersign.decision.request import Request, UserInfo
 from countersign.decision.response import AdmissionAnswer
+from countersign.kube.document import is_terminating
 from countersign.kube.times import render_time_microseconds
 
 
@@ -80,7 +81,7 @@ def _build_request_fields(request: Request, now: datetime) -> dict[str, object]:
     resource = request.resource
     if request.subresource:
         resource = f"{resource}/{request.subresource}"
-    return {
+    fields: dict[str, object] = {
         "time": render_time_microseconds(now),
         "uid": request.uid,
         "user": request.user.username,
@@ -96,6 +97,9 @@ def _build_request_fields(request: Request, now: datetime) -> dict[str, object]:
         "dryRun": request.dry_run,
         **extract_credential_fields(request.user),
     }
+    if is_terminating(request.old_object):
+        fields["terminating"] = True
+    return fields
 
 
 def extract_credential_fields(user: UserInfo) -> dict[str, object]:

@@ -7,13 +7,25 @@ from collections.abc import Callable, Iterable, Iterator
 from dataclasses import dataclass, field
 from typing import Any, Final, TypeAlias
 
-from countersign.decision_log.collector_formats import ExtractedRecord, extract_records
+from countersign.decision_log.collector_formats import (
+    ExtractedRecord,
+    extract_records,
+    parse_timestamp,
+)
 from countersign.decision_log.proofs.audit import VoteCollector, may_mention_vote
-from countersign.kube.document import ExactNumber, Json, JsonObject, render_canonical_json
+from countersign.kube.document import (
+    ExactNumber,
+    Json,
+    JsonObject,
+    get_string,
+    render_canonical_json,
+)
+from countersign.kube.times import render_time_microseconds
 
 _CHAIN_FIELDS_PATTERN: Final = re.compile(
     r'"prev":"(?P<prev>\w*)","process":"(?P<process>[^"\\]+)".*?"replica":"(?P<replica>[^"\\]+)".*?"seq":(?P<seq>\d+),'
 )
+_FINER_THAN_MICROSECONDS: Final = re.compile(r"[.,][0-9]{6}0*[1-9]")
 _EMPTY_HASH: Final = "0" * 64
 _DURATION_FIELDS: Final = ("milliseconds", "seconds")
 _MAX_EXACT_INTEGER: Final = 2**53  # A float cannot represent all larger integers exactly
@@ -72,8 +84,8 @@ class HashChain:
 
 @dataclass(slots=True)
 class LogVerification:
-    faults: dict[int, str] = field(default_factory=dict)
-    """Error messages, by the position of the record in the log (1, 2, …)."""
+    record_faults: dict[int, str] = field(default_factory=dict)
+    """Errors in single records, by the position of the record in the log (1, 2, …)."""
     position: int = 0
     """How many records were read, including identical copies."""
     repeated: int = 0
@@ -84,7 +96,17 @@ class LogVerification:
     """The hash chains, keyed by REPLICA/PROCESS."""
     rejected: set[str] = field(default_factory=set)
     """Identifies the changed and forged records, so that their copies are recognized too."""
+    changed: set[str] = field(default_factory=set)
+    """The hashes that changed records state."""
     votes: VoteCollector = field(default_factory=VoteCollector)
+
+    @property
+    def faults(self) -> dict[int, str]:
+        """The errors in single records, and the gaps between those that were read so far."""
+        faults = dict(self.record_faults)
+        for name, chain in self.chains.items():
+            faults.update(_find_chain_gaps(name, chain, self.changed))
+        return faults
 
     @property
     def records(self) -> int:
@@ -100,20 +122,22 @@ class LogVerification:
 
 
 def verify_log(
-    log_entries: Iterable[str], observe: RecordObserver | None = None
+    log_entries: Iterable[str],
+    observe: RecordObserver | None = None,
+    earlier: LogVerification | None = None,
 ) -> LogVerification:
     """Verifies the records of any number of processes, in any order.
 
-    A chain may lack its first records (a rotated log), but must have no gaps.
+    A chain may lack its first records (a rotated log), but must have no gaps. For a log in several
+    files, pass the same `earlier` with each. It is updated, and returned.
 
-    Raises NoRecordError.
+    Raises CountersignError.
     """
-    result = LogVerification()
-    changed: set[str] = set()  # the hashes that changed records state
+    result = earlier or LogVerification()
 
     def add_error(message: str) -> None:
         if message:
-            result.faults[result.position] = message
+            result.record_faults[result.position] = message
 
     def collect(record: JsonObject) -> None:
         result.votes.add_record(record)
@@ -144,13 +168,11 @@ def verify_log(
         result.position += 1
         result.added.update(found.added)
         collect(found.members)
-        add_error(_check_record(found, result, changed))
-    for name, chain in result.chains.items():
-        result.faults |= _find_chain_gaps(name, chain, changed)
+        add_error(_check_record(found, result))
     return result
 
 
-def _check_record(record: ExtractedRecord, verification: LogVerification, changed: set[str]) -> str:
+def _check_record(record: ExtractedRecord, verification: LogVerification) -> str:
     """Returns what is wrong with a record, or "" if it is valid."""
     members = record.members
     if type(members.get("seq")) is ExactNumber:
@@ -170,7 +192,7 @@ def _check_record(record: ExtractedRecord, verification: LogVerification, change
     stated = members["hash"]
     if has_valid_hash(members):
         return _check_chain_link(verification, process, members["seq"], members["prev"], stated)
-    changed.add(stated)
+    verification.changed.add(stated)
     return verification.reject_record(
         compute_record_digest(members),
         f"Record {members['seq']} of {process} was changed: its content does not have the hash that it states.",
@@ -220,12 +242,12 @@ def _find_chain_gaps(
 def has_valid_hash(record_fields: Json) -> bool:
     """Whether a record's content matches its `hash` field.
 
-    A log collector may have written 12.0 as 12, or 12 as 12.0.
+    A log collector may have written 12.0 as 12, 12 as 12.0, or the time with other digits.
     """
     body = {key: value for key, value in record_fields.items() if key != "hash"}
     return record_fields["hash"] in (
         _compute_sha256(render_canonical_json(body)),
-        _compute_sha256(render_canonical_json(_normalize_numbers(body))),
+        _compute_sha256(render_canonical_json(_normalize_record(body))),
     )
 
 
@@ -234,11 +256,21 @@ def compute_record_digest(record_fields: JsonObject) -> str:
 
     The record's own `hash` would not do, because a changed record may still state it.
     """
-    return _compute_sha256(json.dumps(_normalize_numbers(record_fields), sort_keys=True))
+    return _compute_sha256(json.dumps(_normalize_record(record_fields), sort_keys=True))
 
 
 def _compute_sha256(text: str) -> str:
     return hashlib.sha256(text.encode("utf-8", "replace")).hexdigest()
+
+
+def _normalize_record(record_fields: JsonObject) -> Json:
+    """The record with its time and its whole numbers as the webhook writes them."""
+    record: Json = _normalize_numbers(record_fields)
+    time = get_string(record, "time")
+    moment = parse_timestamp(time)
+    if moment and not _FINER_THAN_MICROSECONDS.search(time):
+        record["time"] = render_time_microseconds(moment)
+    return record
 
 
 def _normalize_numbers(value: Any, key: str = "") -> Any:

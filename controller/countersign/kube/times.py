@@ -20,6 +20,18 @@ It is long enough for wrong notations, so that people get a better error than "t
 
 _WHOLE: Final = re.compile(PATTERN.removesuffix("$") + r"\Z", re.ASCII)
 
+# `fromisoformat` accepts far more. It reads 18.30 as a fraction of a second after 18:00, 18-15 as
+# 18:00 in a distant time zone, and 2026-12-24+01:00 as one o'clock.
+_DAY: Final = "[0-9]{4}-([0-9]{2}-[0-9]{2}|W[0-9]{2}(-[1-7])?)"
+_ZONE_HOURS: Final = "[-+](0[0-9]|1[0-4])"
+_ZONE: Final = f"Z|{_ZONE_HOURS}:?(00|30|45)"
+_CLOCK: Final = (
+    f"[0-9]{{2}}(:?[0-9]{{2}})?( ?({_ZONE}))?"
+    f"|[0-9]{{2}}:?[0-9]{{2}}:?[0-9]{{2}}([.,][0-9]+)?( ?({_ZONE}|{_ZONE_HOURS}))?"
+)
+# For example: 2026-12-24, 2026-12-24T18:00, 2026-12-24 18:00:30Z or 2026-12-24T18:00+01:00
+_TYPED_TIME: Final = f"{_DAY}([T_ ]({_CLOCK}))?"
+
 
 def parse_time(text: str) -> datetime:
     """Parse a time such as `2026-11-22T21:00:00Z`.
@@ -40,6 +52,17 @@ def parse_optional_time(text: str) -> datetime | None:
         return parse_time(text)
     except ValueError:
         return None
+
+
+def parse_typed_time(text: str) -> datetime:
+    """Parses an ISO 8601 date or time as a user has typed it, with or without a zone.
+
+    Raises ValueError, also if the user could have meant another time.
+    """
+    text = text.upper().replace(" UTC", "Z")
+    if not re.fullmatch(_TYPED_TIME, text):
+        raise ValueError(text)
+    return datetime.fromisoformat(text)
 
 
 def render_time(time: datetime) -> str:

@@ -127,8 +127,9 @@ def parse_statement_fields(statement: str) -> Json:
 def parse_act_and_round(statement: str) -> tuple[Act, int]:
     """Read from a statement what its change request's name is made of. Raises ValueError."""
     fields = parse_statement_fields(statement)
-    if not isinstance(fields.get("round"), int):
-        raise ValueError("the statement has no round")  # noqa: TRY004  # The text is wrong, not its type.
+    for path in ("round", "required"):
+        if not isinstance(fields.get(path), int):
+            raise ValueError(f"the statement has no {path}")  # noqa: TRY004  # The text is wrong, not its type.
     act = Act(
         cluster_uid=get_string(fields, "cluster.uid"),
         operation=get_string(fields, "operation"),

@@ -219,7 +219,7 @@ class TestShow:
         }
         log = [
             build_decision_line(time=time),
-            json.dumps({"timestamp": time, "jsonPayload": record}),
+            json.dumps({"timestamp": time, "jsonPayload": {**record, "user": "another"}}),
         ]
         assert [line[:21] for line in self.run_show(capsys, write_log_file(tmp_path, log))] == [
             "2026-11-22 21:00:00  "

@@ -18,11 +18,12 @@ from tests.support.proofs import (
 from tests.support.replicas import KIRO_USER, WebhookScenario, get_change_request_name
 from tests.webhook._workloads import build_scale_request, create_object
 
+CLAUDE = "system:serviceaccount:agents:claude"
 OWN_WORK = {
     "time": "2026-11-22T21:00:00.000001Z",
     "kind": "Agent",
     "agents": ["claude"],
-    "user": "sa:claude",
+    "user": CLAUDE,
     "operation": "DELETE",
     "decision": "Allow",
     "reason": "OwnWork",
@@ -82,9 +83,9 @@ def build_config_change(operation, resource, **fields):
 
 def test_table_is_sorted_and_ends_with_the_total_and_the_verification(story, run):
     vote, signed = approve_and_delete(story)
-    signed["time"] = "2026-11-22T20:00:00Z"
+    vote["time"] = signed["time"] = "2026-11-22T20:00:00Z"
     unproven = with_target({**OWN_WORK, "reason": "Approved", "reviewers": ["bob"]}, uid="2")
-    unproven |= {"time": "2026-11-22T22:30:00+02:00", "agents": []}
+    unproven |= {"time": "2026-11-22T22:30:00+02:00", "agents": [], "user": "sa:claude"}
     status, out, err = run([OWN_WORK, unproven, signed, vote])
     assert (status, err) == (0, "")
     assert out.splitlines()[:6] == [
@@ -93,7 +94,7 @@ def test_table_is_sorted_and_ends_with_the_total_and_the_verification(story, run
         "2026-11-22 20:30:00   sa:claude   deployment shop/web   unproven: bob",
         "2026-11-22 21:00:00   claude      deployment shop/web   none: own work",
         "",
-        "3 deletions were allowed: 1 signed, 1 unproven, 1 without approval.",
+        "From 2026-11-22 20:00:00 UTC to 2026-11-22 21:00:00 UTC, 3 deletions were allowed: 1 signed, 1 unproven, 1 without approval.",
     ]
     assert "ConfigMaps" in out
     assert "4 records of 1 process verified" in out
@@ -120,12 +121,92 @@ def test_only_an_agents_allowed_deletion_has_a_row(list_rows, fields, approval):
     assert list_rows([{**OWN_WORK, **fields}]) == (0, rows)
 
 
-def test_row_is_the_earliest_record_of_its_object_whatever_the_filter(run):
-    later = {**OWN_WORK, "time": "2026-11-22T21:00:01Z", "agents": ["kiro"]}
-    records = [later, OWN_WORK, with_target(later, version="v2")]
-    [row] = map(json.loads, run(records, "-o json")[1].splitlines())
-    assert row["agents"] == ["claude"]
-    assert run(records, "-o json --agent kiro")[1] == ""
+def list_json_rows(run, records, flags=""):
+    return [json.loads(line) for line in run(records, f"-o json {flags}")[1].splitlines()]
+
+
+@pytest.mark.parametrize(
+    "difference",
+    [{"user": "other"}, {"agents": ["kiro"]}, {"reason": "WouldRefuse"}, {"changeRequest": "r"}],
+    ids=str,
+)
+def test_no_record_hides_a_different_one_of_its_object(run, difference):
+    later = {**OWN_WORK, "time": "2026-11-22T21:00:01Z", **difference}
+    for records in ([OWN_WORK, later], [later, OWN_WORK]):
+        assert [row["time"] for row in list_json_rows(run, records)] == [
+            OWN_WORK["time"],
+            later["time"],
+        ]
+
+
+@pytest.mark.parametrize(
+    ("flags", "day"), [("", 24), ("--since 2026-11-23", 24), ("--until 2026-11-23", 22)]
+)
+def test_repeated_request_is_one_row_with_its_latest_time_in_the_period(run, flags, day):
+    later = with_target({**OWN_WORK, "time": "2026-11-24T00:00:00Z"}, version="v2")
+    for records in ([OWN_WORK, later], [later, OWN_WORK]):
+        [row] = list_json_rows(run, records, flags)
+        assert row["time"].startswith(f"2026-11-{day}")
+
+
+def test_deletion_of_a_terminating_object_is_only_counted(story, run):
+    story.sign(get_change_request_name(story.delete()))
+    assert story.delete().allowed
+    terminating = {"deletionTimestamp": OWN_WORK["time"]}
+    story.world.update("namespaces", "payments", lambda old: old["metadata"].update(terminating))
+    assert story.delete().allowed
+    vote, first, again = read_records(story.main)[-3:]
+    assert ("terminating" in first, again["terminating"]) == (False, True)
+    note = "Not listed: 1 deletion of an object that was already terminating."
+
+    out = run([again, again])[1]
+    assert (note in out, "0 deletions" in out, "namespace payments" in out) == (True, True, False)
+    assert len(list_json_rows(run, [vote, first, again])) == 1
+    assert "Not listed" not in run([again], "-n shop")[1]
+
+
+def test_table_names_the_person_behind_an_agent_and_the_group_of_an_unknown_kind(run):
+    deletion = with_target(OWN_WORK, group="rds.example.com", resource="instances")
+    out = run([{**deletion, "user": "frank@example.com"}])[1]
+    assert "claude (frank@example.com)   instances.rds.example.com shop/web" in out
+
+
+@pytest.fixture
+def signed_by_two(story):
+    """The records of Bob's and Carol's approvals, and of the deletion that needed both."""
+    story.update_spec("protectedenvironments", "default", approvals={"required": 2})
+    request = get_change_request_name(story.delete())
+    for reviewer in ("bob", "carol"):
+        assert story.sign(request, by=reviewer).allowed
+    assert story.delete().allowed
+    return read_records(story.main)[-3:]
+
+
+@pytest.mark.parametrize(
+    ("change", "signed_by", "unproven"),
+    [
+        ({}, ["bob", "carol"], []),
+        ({"user": "another-session", "agents": ["added", "kiro"]}, ["bob", "carol"], []),
+        ({"reviewers": ["bob"]}, [], ["bob"]),
+        ({"reviewers": ["bob", "bob"]}, [], ["bob", "bob"]),
+        ({"reviewers": ["bob", "dave"]}, [], ["bob", "dave"]),
+        ({"agents": ["claude"]}, [], ["bob", "carol"]),
+        ({"agents": []}, [], ["bob", "carol"]),
+    ],
+    ids=str,
+)
+def test_signed_needs_the_statements_agent_and_quorum(
+    run, signed_by_two, change, signed_by, unproven
+):
+    *votes, deletion = signed_by_two
+    [row] = list_json_rows(run, [*votes, {**deletion, **change}])
+    assert (row["signedBy"], row["unproven"]) == (signed_by, unproven)
+
+
+def test_one_proof_under_two_names_is_no_quorum(run, signed_by_two):
+    bobs, _, deletion = signed_by_two
+    [row] = list_json_rows(run, [bobs, {**bobs, "reviewers": ["carol"]}, deletion])
+    assert (row["signedBy"], row["unproven"]) == ([], ["bob", "carol"])
 
 
 def test_each_reviewer_needs_a_proof(story, list_rows):
@@ -193,16 +274,16 @@ def test_filter_chooses_rows_and_hides_no_proof(story, run, flags):
     deletion["time"] = render_time_microseconds(now)
     others = [{**record, "time": long_ago} for record in (vote, OWN_WORK)]
     status, out, err = run([*others, deletion], f"-o json {flags}")
-    copied = ("time", "user", "agents", "target", "reason", "changeRequest")
+    copied = ("time", "user", "agents", "sponsors", "target", "reason", "changeRequest")
     assert (status, json.loads(out)) == (
         0,
         {"signedBy": ["bob"], "unproven": [], **{field: deletion[field] for field in copied}},
     )
-    assert err.startswith("1 deletion was allowed: 1 signed")
+    assert "1 deletion was allowed: 1 signed" in err
 
 
 def test_unregistered_agent_is_found_by_its_username(run):
-    assert "sa:claude" in run([{**OWN_WORK, "agents": []}], "--agent sa:claude")[1]
+    assert CLAUDE in run([{**OWN_WORK, "agents": []}], f"--agent {CLAUDE}")[1]
 
 
 def test_unreadable_time_hides_no_row(run):
@@ -224,6 +305,7 @@ def test_witness_detects_that_the_last_deletion_was_cut_off(run, tmp_path):
 def test_changes_that_can_end_protection_are_listed_once_whatever_the_filter(run):
     records = [
         build_config_change("DELETE", "protectedenvironments", time="2026-11-23T00:00:00Z"),
+        build_config_change("UPDATE", "protectedenvironments"),
         build_config_change("UPDATE", "agentidentities"),
         build_config_change("DELETE", "agentidentities"),
         build_config_change("DELETE", "agentidentities"),
@@ -234,13 +316,14 @@ def test_changes_that_can_end_protection_are_listed_once_whatever_the_filter(run
     ]
     _, _, listed = run(records, "-n shop --since 1s")[1].partition("ended protection:\n")
     assert listed.partition("\n\n")[0].splitlines() == [
+        "  2026-11-22 21:00:00  alice changed protectedenvironment kiro",
         "  2026-11-22 21:00:00  alice changed agentidentity kiro",
         "  2026-11-22 21:00:00  alice removed agentidentity kiro",
         "  2026-11-23 00:00:00  alice removed protectedenvironment kiro",
     ]
 
 
-@pytest.mark.parametrize("field", [*OWN_WORK, "reviewers", "changeRequest"])
+@pytest.mark.parametrize("field", [*OWN_WORK, "reviewers", "sponsors", "changeRequest"])
 def test_odd_value_in_a_record_stops_nothing(run, field):
     other = with_target(OWN_WORK, name="other")
     for value in (None, 1, [[]], {"a": {}}, "\ud800"):

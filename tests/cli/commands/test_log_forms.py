@@ -249,6 +249,11 @@ FORMS = {
     "several in gzip": lambda x: b"".join(gzip.compress(join_lines([line]).encode()) for line in x),
     "bzip2": lambda x: bz2.compress(join_lines(x).encode()),
     "xz, of UTF-16": lambda x: lzma.compress(join_lines(x).encode("utf-16")),
+    "several in bzip2": lambda x: b"".join(bz2.compress(join_lines([line]).encode()) for line in x),
+    "Kusto, with a seventh digit": make_json_lines_format(
+        lambda line: {"LogMessage": line.replace("120000Z", "1200000Z")}
+    ),
+    "a time without its zeros": lambda x: join_lines(x).replace("120000Z", "12+00:00").encode(),
     "newest first": lambda x: join_lines(x[::-1]).encode(),
 }
 
@@ -291,9 +296,74 @@ def test_show_prints_a_repeated_record_once_but_hides_no_changed_one(form, tmp_p
     assert (shown.count("\n"), shown.count("Refuse"), shown.count("Allow")) == (8, 6, 1)
 
 
+JOINED_FORMS = (
+    "as written",
+    "PowerShell 5",
+    "UTF-16 without a mark",
+    "kubectl logs --prefix",
+    "aws logs filter-log-events",
+    "CloudWatch Insights, CSV",
+    "jq",
+    "gzip",
+    "bzip2",
+    "xz, of UTF-16",
+)
+"""One format for each way of decoding a file, and of splitting it into entries."""
+
+
+@pytest.mark.parametrize("first_form", JOINED_FORMS)
+def test_two_formats_are_read_from_two_files_and_read_or_refused_in_one(
+    first_form, tmp_path, capsys
+):
+    lines = build_log_lines()
+    first, second, joined, empty = (tmp_path / name for name in ("1", "2", "joined", "empty"))
+    empty.touch()
+    for second_form in JOINED_FORMS:
+        first.write_bytes(FORMS[first_form](lines[:6]))
+        second.write_bytes(FORMS[second_form](lines[6:]))
+        assert log_command(["verify", str(second), str(empty), str(first)]) == 0
+        assert capsys.readouterr().out.startswith("7 records of 1 process verified")
+
+        joined.write_bytes(first.read_bytes() + second.read_bytes())
+        status = log_command(["verify", str(joined)])
+        out, err = capsys.readouterr()
+        is_refused = status == 2 and "pass each as an argument" in err
+        assert is_refused or (status, out[:9]) == (0, "7 records"), (second_form, out, err)
+
+
+def test_several_files_are_one_log(tmp_path, capsys):
+    lines = build_log_lines()
+    parts = {"old": lines[:3], "middle": lines[2:5], "new": lines[5:], "other": ["PK\x03\x04"]}
+    for name, part in parts.items():
+        (tmp_path / name).write_text(join_lines(part))
+    old, middle, new, other = (str(tmp_path / name) for name in parts)
+    assert log_command(["show", old, middle, new]) == 0
+    assert capsys.readouterr().out.count("\n") == 7
+    assert log_command(["verify", old, new]) == 1
+    assert "Records 3 to 4 of webhook-a/p1 are missing." in capsys.readouterr().err
+    assert log_command(["deletions", old, other, middle]) == 2
+    assert f"There is no decision record in {other}." in capsys.readouterr().err
+
+
+def test_text_from_an_agent_cannot_make_a_log_unreadable(tmp_path):
+    name = f"hash: {'a' * 64} \x00{'語' * 100}"
+    line, _ = ChainHead("webhook-a", "p1").append({**build_decision(1), "user": name})
+    exported = json.dumps(json.loads(line), ensure_ascii=False)
+    stderr = f"2026-12-21 21:00:00,123 ERROR   countersign: {name}"
+    (tmp_path / "log").write_text(join_lines([stderr, exported]))
+    assert log_command(["verify", str(tmp_path / "log")]) == 0
+
+
+@pytest.mark.parametrize("digits", ["1200001Z", "120001Z", "1Z", "120000+01:00"])
+def test_another_instant_is_a_changed_record(digits, tmp_path, capsys):
+    (tmp_path / "log").write_text(join_lines(build_log_lines()).replace("120000Z", digits, 1))
+    assert log_command(["verify", str(tmp_path / "log")]) == 1
+    assert "Record 0 of webhook-a/p1 was changed" in capsys.readouterr().err
+
+
 def test_copies_from_different_collectors_are_one_record(tmp_path, capsys):
-    """These collectors add fields, and write numbers differently."""
-    forms = ("Fluent Bit, merged", "Google Cloud, lines", "Google Cloud, text")
+    """These collectors add fields, and write numbers and times differently."""
+    forms = ("Fluent Bit, merged", "Google Cloud, lines", "Kusto, with a seventh digit")
     file = tmp_path / "log"
     file.write_bytes(b"".join(FORMS[form](build_log_lines()) for form in forms))
     assert log_command(["show", str(file), "-o", "json"]) == 0

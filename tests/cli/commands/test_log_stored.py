@@ -242,7 +242,9 @@ async def test_total_of_deletions_leaves_out_what_only_the_reserved_share_still_
         "Warning: the total leaves out 1 older row."
     ) in out
     recent = run("deletions --stored --since 1h")[1]
-    assert ("0 deletions were allowed" in recent, start in recent.splitlines()[0]) == (True, False)
+    assert recent.startswith(
+        f"There is no total for this period, because the log covers only {start} to {end}."
+    )
 
 
 async def test_damaged_log_has_rows_but_no_total(run, world, webhook, monkeypatch):

@@ -1,6 +1,6 @@
 """`countersign log`: chooses the subcommand, and has `log show`, which prints the records.
 
-The log comes from a file, from standard input (-), or from the cluster (--stored).
+The log comes from files, from standard input (-), or from the cluster (--stored).
 `log_verify.py` and `log_deletions.py` have the other subcommands.
 """
 
@@ -10,16 +10,19 @@ from collections.abc import Iterable, Sequence
 from contextlib import suppress
 from typing import Final
 
-from countersign.cli.arguments import build_kubectl, parse_since_argument
+from countersign.cli.arguments import build_kubectl
 from countersign.cli.cluster.kubectl import KubectlClient
 from countersign.cli.commands.log_deletions import deletions_command
-from countersign.cli.commands.log_input import (
+from countersign.cli.commands.log_filters import (
     add_filter_arguments,
+    parse_arguments_and_filter,
+    parse_start_argument,
+)
+from countersign.cli.commands.log_input import (
     build_log_parser,
-    build_record_filter,
     keep_abbreviation,
     print_and_return_status,
-    read_log,
+    read_logs,
     report_unusable_log,
     wants_stored_log,
     warn_of_unreadable_lines,
@@ -33,7 +36,8 @@ from countersign.cli.commands.log_verify import verify_command
 from countersign.cli.console.program_name import get_program_name
 from countersign.cli.console.terminal import Terminal
 from countersign.decision_log.collector_formats import NoRecordError
-from countersign.decision_log.reader import format_record, read_records, skip_repeated_records
+from countersign.decision_log.filters import RecordFilter
+from countersign.decision_log.reader import SeenRecords, format_record, read_records
 from countersign.kube.clock import SystemClock
 from countersign.kube.document import render_canonical_json
 from countersign.presentation.printable import sanitize_line
@@ -57,53 +61,55 @@ def log_command(arguments: Sequence[str]) -> int:
         case _:
             return print_and_return_status(
                 2,
-                f"Specify a subcommand: {get_program_name()} log show|verify|deletions [FILE]",
+                f"Specify a subcommand: {get_program_name()} log show|verify|deletions [FILE ...]",
             )
 
 
 def show_command(arguments: Sequence[str]) -> int:
     """Exits with status 2 if the input has no decision record."""
-    options = _parse_show_arguments(arguments)
-    printer = _RecordPrinter(options)
+    options, record_filter = parse_arguments_and_filter(_build_show_parser(), arguments)
+    printer = _RecordPrinter(record_filter, as_json=bool(options.output))
     try:
         if wants_stored_log(options):
             _show_stored_log(build_kubectl(options), printer)
         else:
             # If the records go to the terminal, a progress line would get mixed up with them.
-            read_log(options.file or "-", printer.print_records, quiet=sys.stdout.isatty())
+            read_logs(options.files, printer.print_records, quiet=sys.stdout.isatty())
     except NoRecordError as error:
         return report_unusable_log(error, options)
     return 0
 
 
 class _RecordPrinter:
-    """Prints the records that the options select, and remembers what it has printed."""
+    """Prints the records that the filter selects, and remembers what it has printed."""
 
-    def __init__(self, options: argparse.Namespace) -> None:
-        self._since = options.since
-        self._filter = build_record_filter(options)
-        self._render = render_canonical_json if options.output else format_record
+    def __init__(self, record_filter: RecordFilter, *, as_json: bool) -> None:
+        self._filter = record_filter
+        self._seen = SeenRecords()
+        self._render = render_canonical_json if as_json else format_record
         self.has_printed = False
         self.has_printed_attempt = False
         """Whether it has printed an attempted write: one on which the webhook made no decision."""
 
     def print_records(self, log_lines: Iterable[str]) -> None:
         terminal = Terminal()
-        records = read_records(log_lines, self._since, on_unreadable=warn_of_unreadable_lines)
-        for record in skip_repeated_records(filter(self._filter.matches, records)):
+        since = self._filter.period.start
+        for record in read_records(log_lines, since, on_unreadable=warn_of_unreadable_lines):
+            if not self._filter.matches(record) or not self._seen.add(record):
+                continue
             terminal.print_line(sanitize_line(self._render(record)))
             self.has_printed = True
             self.has_printed_attempt |= "attempted" in record
 
 
-def _parse_show_arguments(arguments: Sequence[str]) -> argparse.Namespace:
+def _build_show_parser() -> argparse.ArgumentParser:
     parser = build_log_parser(
         "show",
         "Show the decision log, one record per line. At a terminal, and without a file, it is the log that the cluster has stored. Times are in UTC.",
         _SHOW_EXAMPLES,
     )
     add_filter_arguments(parser, "records")
-    keep_abbreviation(parser, "--s", "since", type=parse_since_argument)
+    keep_abbreviation(parser, "--s", "since", type=parse_start_argument)
     parser.add_argument(
         "-o",
         "--output",
@@ -111,7 +117,7 @@ def _parse_show_arguments(arguments: Sequence[str]) -> argparse.Namespace:
         type=str.lower,
         help="print whole records, as one JSON object per line",
     )
-    return parser.parse_args(arguments)
+    return parser
 
 
 def _show_stored_log(cluster: KubectlClient, printer: _RecordPrinter) -> None:

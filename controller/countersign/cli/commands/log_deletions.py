@@ -7,15 +7,13 @@ from dataclasses import asdict
 from typing import Final
 
 from countersign.api.types import Target
+from countersign.cli.commands.log_filters import add_filter_arguments, parse_arguments_and_filter
 from countersign.cli.commands.log_input import (
-    add_filter_arguments,
     build_log_parser,
-    build_record_filter,
     pluralize,
     report_unusable_log,
     wants_stored_log,
 )
-from countersign.cli.commands.log_stored import Period
 from countersign.cli.commands.log_verify import (
     add_witness_arguments,
     check_log,
@@ -23,6 +21,7 @@ from countersign.cli.commands.log_verify import (
 )
 from countersign.cli.console.program_name import get_program_name
 from countersign.cli.console.terminal import Terminal
+from countersign.decision.identify import SERVICE_ACCOUNT_PREFIX
 from countersign.decision.response import Reason
 from countersign.decision_log.deletions import (
     UNAPPROVED_REASONS,
@@ -30,11 +29,11 @@ from countersign.decision_log.deletions import (
     DeletionCollector,
     check_signatures,
 )
+from countersign.decision_log.periods import Period, ProcessSpans
 from countersign.decision_log.proofs.audit import VoteAudit
 from countersign.decision_log.reader import format_record_time
-from countersign.kube.document import render_canonical_json
+from countersign.kube.document import JsonObject, render_canonical_json
 from countersign.kube.errors import CountersignError
-from countersign.kube.times import format_time
 from countersign.presentation.printable import sanitize_line
 from countersign.presentation.request_view import TargetView
 from countersign.presentation.titles import format_kind
@@ -49,15 +48,22 @@ _EXAMPLES: Final = """\
   {program} log deletions --stored                       all that the cluster remembers
   {program} log deletions --stored --agent kiro -n shop  one agent's deletions in one namespace
   {program} log deletions decisions.log -o json          from a log that you have shipped, for a script
+  {program} log deletions logs/* --since 2026-10-01 --until 2026-12-31
 """
 
 
 def deletions_command(arguments: Sequence[str]) -> int:
-    options = _parse_arguments(arguments)
+    options, record_filter = parse_arguments_and_filter(_build_parser(), arguments)
     options.stored = wants_stored_log(options)
-    collector = DeletionCollector(build_record_filter(options), options.since)
+    collector = DeletionCollector(record_filter)
+    spans = ProcessSpans()
+
+    def observe(record: JsonObject) -> None:
+        collector.add_record(record)
+        spans.add_record(record)
+
     try:
-        log = check_log(options, collector.add_record)
+        log = check_log(options, observe)
     except CountersignError as error:
         return report_unusable_log(error, options)
 
@@ -67,17 +73,18 @@ def deletions_command(arguments: Sequence[str]) -> int:
     elif deletions:
         _print_table(deletions, log.votes)
 
+    chosen = record_filter.period
     if options.stored:
-        total = list(_describe_stored_total(deletions, log.votes, log.complete_period, options))
+        total = _describe_stored_total(deletions, log.votes, log.complete_period, chosen)
     else:
-        total = [f"{_count_deletions(deletions, log.votes)}."]
+        total = _describe_file_total(deletions, log.votes, spans, chosen)
     notes = Terminal(sys.stderr if options.output else sys.stdout)
-    for line in (*total, *_describe_omissions(collector.list_protection_changes()), ""):
+    for line in (*total, *_describe_omissions(collector), ""):
         notes.print_line(sanitize_line(line))
     return print_verification(log, notes)
 
 
-def _parse_arguments(arguments: Sequence[str]) -> argparse.Namespace:
+def _build_parser() -> argparse.ArgumentParser:
     parser = build_log_parser("deletions", _DESCRIPTION, _EXAMPLES)
     add_filter_arguments(parser, "deletions")
     add_witness_arguments(parser)
@@ -88,7 +95,7 @@ def _parse_arguments(arguments: Sequence[str]) -> argparse.Namespace:
         type=str.lower,
         help="print one JSON object per line for each deletion, and all else to standard error",
     )
-    return parser.parse_args(arguments)
+    return parser
 
 
 def _print_json(deletions: Sequence[AllowedRequest], audit: VoteAudit) -> None:
@@ -99,6 +106,7 @@ def _print_json(deletions: Sequence[AllowedRequest], audit: VoteAudit) -> None:
             "time": deletion.time,
             "user": deletion.user,
             "agents": deletion.agents,
+            "sponsors": deletion.sponsors,
             "target": asdict(deletion.target),
             "reason": deletion.reason,
             "changeRequest": deletion.change_request,
@@ -112,7 +120,7 @@ def _print_table(deletions: Sequence[AllowedRequest], audit: VoteAudit) -> None:
     rows = [
         (
             format_record_time(deletion.time),
-            ", ".join(deletion.agents) or deletion.user,
+            _format_requester(deletion),
             _format_target(deletion.target),
             _describe_approval(deletion, audit),
         )
@@ -121,6 +129,16 @@ def _print_table(deletions: Sequence[AllowedRequest], audit: VoteAudit) -> None:
     terminal = Terminal()
     terminal.print_table(("TIME", "AGENT", "DELETED", "APPROVAL"), rows)
     terminal.print_line()
+
+
+def _format_requester(deletion: AllowedRequest) -> str:
+    """The agent, and the user behind it, since many people can share an agent that has a group."""
+    agents = ", ".join(deletion.agents)
+    if not agents:
+        return deletion.user
+    if deletion.user.startswith(SERVICE_ACCOUNT_PREFIX):
+        return agents
+    return f"{agents} ({deletion.user})"
 
 
 def _format_target(target: Target) -> str:
@@ -151,11 +169,32 @@ def _count_deletions(deletions: Sequence[AllowedRequest], audit: VoteAudit) -> s
     )
 
 
+def _describe_total(
+    deletions: Sequence[AllowedRequest], audit: VoteAudit, covered: Period, chosen: Period
+) -> str:
+    if overlap := covered.find_overlap(chosen):
+        return f"From {overlap}, {_count_deletions(deletions, audit)}."
+    return f"There is no total for this period, because the log covers only {covered}."
+
+
+def _describe_file_total(
+    deletions: Sequence[AllowedRequest], audit: VoteAudit, spans: ProcessSpans, chosen: Period
+) -> Iterator[str]:
+    covered = spans.find_whole_period()
+    if covered is None:
+        yield "There is no total, because no record has a time that can be read."
+        return
+    yield _describe_total(deletions, audit, covered, chosen)
+    for pause in spans.list_pauses():
+        if pause.find_overlap(chosen):
+            yield f"The log has nothing from {pause}. The cluster was quiet then, or a pod's log is missing."
+
+
 def _describe_stored_total(
     deletions: Sequence[AllowedRequest],
     audit: VoteAudit,
     complete: Period | None,
-    options: argparse.Namespace,
+    chosen: Period,
 ) -> Iterator[str]:
     """The total of the period in which the stored log is complete.
 
@@ -166,8 +205,7 @@ def _describe_stored_total(
         yield "There is no total, because the stored log is not complete. Deletions may be missing."
         return
     counted = [deletion for deletion in deletions if deletion.moment >= complete.start]
-    start = max(complete.start, options.since)
-    yield f"From {format_time(start)} to {format_time(max(start, complete.end))}, {_count_deletions(counted, audit)}."
+    yield _describe_total(counted, audit, complete, chosen)
     if older := len(deletions) - len(counted):
         yield (
             f"Warning: the total leaves out {pluralize(older, 'older row')}. The stored log is not complete "
@@ -175,14 +213,19 @@ def _describe_stored_total(
         )
 
 
-def _describe_omissions(protection_changes: Sequence[AllowedRequest]) -> Iterator[str]:
+def _describe_omissions(collector: DeletionCollector) -> Iterator[str]:
+    if repeated := collector.count_repeated_deletions():
+        yield (
+            f"Not listed: {pluralize(repeated, 'deletion')} of an object that was already terminating. "
+            "Such a request can still change what is deleted with the object."
+        )
     yield f"This lists only protected kinds. For others, such as ConfigMaps, run: {get_program_name()} changes"
     lines = []
-    for change in protection_changes:
+    for change in collector.list_protection_changes():
         verb = "removed" if change.operation == "DELETE" else "changed"
         time = format_record_time(change.time)
         lines.append(f"  {time}  {change.user} {verb} {_format_target(change.target)}")
     if lines:
         yield ""
-        yield "A former agent's deletions are not in the log. These changes may have ended protection:"
+        yield "Unprotected deletions, such as a former agent's, are not listed. These changes may have ended protection:"
         yield from dict.fromkeys(lines)  # One change can have several records.

@@ -4,19 +4,21 @@ import argparse
 import os
 import sys
 import time
-from collections.abc import Callable, Generator, Iterable, Iterator
+from collections.abc import Callable, Generator, Iterable, Iterator, Sequence
 from contextlib import closing
 from io import BufferedReader
 from pathlib import Path
 from typing import Any, BinaryIO, Final, TypeVar
 
-from countersign.cli.arguments import build_command_parser, parse_since_argument
+from countersign.cli.arguments import build_command_parser
 from countersign.cli.console.program_name import get_program_name
 from countersign.cli.console.terminal import Terminal
-from countersign.decision_log.collector_formats import NoRecordError
+from countersign.decision_log.collector_formats import (
+    EmptyLogError,
+    MixedFormatsError,
+    NoRecordError,
+)
 from countersign.decision_log.files import EndlessLineError, open_log_as_text, read_log_entries
-from countersign.decision_log.filters import RecordFilter
-from countersign.decision_log.reader import EARLIEST_TIME
 from countersign.kube.errors import CountersignError
 
 _PROGRESS_DELAY_SECONDS: Final = 2.0
@@ -30,10 +32,11 @@ def build_log_parser(name: str, description: str, examples: str = "") -> argpars
     parser.allow_abbrev = True  # Scripts may abbreviate these flags, such as --rot for --rotated
     source = parser.add_mutually_exclusive_group()
     source.add_argument(
-        "file",
-        nargs="?",
+        "files",
+        nargs="*",
+        default=[],
         metavar="FILE",
-        help="the log of one or more webhook replicas, from `kubectl logs` or a log store, optionally compressed; - for standard input",
+        help="the log of one or more webhook replicas, from `kubectl logs` or a log store, optionally compressed; each file may have its own format; - for standard input",
     )
     source.add_argument(
         "--stored",
@@ -45,38 +48,7 @@ def build_log_parser(name: str, description: str, examples: str = "") -> argpars
 
 def wants_stored_log(options: argparse.Namespace) -> bool:
     """At a terminal, and without a file, the stored log is the default."""
-    return bool(options.stored) or (options.file is None and sys.stdin.isatty())
-
-
-def add_filter_arguments(parser: argparse.ArgumentParser, items: str) -> None:
-    """`items` is the word for what the command shows."""
-    parser.add_argument(
-        "--since",
-        type=parse_since_argument,
-        default=EARLIEST_TIME,
-        metavar="TIME",
-        help=f"show only {items} newer than this, such as 90m, 24h or 7d",
-    )
-    parser.add_argument(
-        "--agent", default="", metavar="NAME", help=f"show only the {items} of this agent"
-    )
-    parser.add_argument(
-        "-n",
-        "--namespace",
-        default="",
-        metavar="NAME",
-        help=f"show only the {items} of this namespace and of the objects in it",
-    )
-    parser.add_argument(
-        "--change-request",
-        default="",
-        metavar="NAME",
-        help=f"show only the {items} of this change request; a part of its name is enough",
-    )
-
-
-def build_record_filter(options: argparse.Namespace) -> RecordFilter:
-    return RecordFilter(options.agent, options.namespace, options.change_request)
+    return bool(options.stored) or (not options.files and sys.stdin.isatty())
 
 
 def keep_abbreviation(parser: argparse.ArgumentParser, flag: str, dest: str, **how: Any) -> None:
@@ -87,11 +59,32 @@ def keep_abbreviation(parser: argparse.ArgumentParser, flag: str, dest: str, **h
     parser.add_argument(flag, dest=dest, default=argparse.SUPPRESS, help=argparse.SUPPRESS, **how)
 
 
-def read_log(file: str, process_entries: Callable[[Iterable[str]], T], *, quiet: bool = False) -> T:
+def read_logs(
+    files: Sequence[str], process_entries: Callable[[Iterable[str]], object], *, quiet: bool = False
+) -> None:
+    """Calls `read_log` for each file, or else for standard input. Some of the files may be empty."""
+    began = time.monotonic()
+    empty_count = 0
+    for file in files or ["-"]:
+        try:
+            read_log(file, process_entries, quiet=quiet, began=began)
+        except EmptyLogError:
+            empty_count += 1
+            if empty_count >= len(files):
+                raise
+
+
+def read_log(
+    file: str,
+    process_entries: Callable[[Iterable[str]], T],
+    *,
+    quiet: bool = False,
+    began: float | None = None,
+) -> T:
     """Calls `process_entries` with the entries of a log file, and returns its result.
 
-    The file `-` is standard input. `quiet` hides the progress. Raises CountersignError if the file
-    cannot be read.
+    The file `-` is standard input. `quiet` hides the progress. `began` is when the reading of
+    earlier files began, on the monotonic clock. Raises CountersignError if the file cannot be read.
     """
     if file == "-" and sys.stdin.isatty():
         raise CountersignError(
@@ -103,15 +96,16 @@ def read_log(file: str, process_entries: Callable[[Iterable[str]], T], *, quiet:
         raise CountersignError(
             f"{file} cannot be read: {error.strerror}. Check the path and its permissions."
         ) from None
-    with stream, closing(_read_entries(stream, file)) as found:
+    name = "the input" if file == "-" else file
+    with stream, closing(_read_entries(stream, file)) as entries:
         try:
-            return process_entries(
-                found if quiet or not sys.stderr.isatty() else _show_progress(found, stream)
-            )
+            if quiet or not sys.stderr.isatty():
+                return process_entries(entries)
+            return process_entries(_show_progress(entries, stream, began or time.monotonic()))
         except NoRecordError as error:
-            raise NoRecordError(
-                f"There is no decision record in {'the input' if file == '-' else file}. {error}"
-            ) from None
+            raise type(error)(f"There is no decision record in {name}. {error}") from None
+        except MixedFormatsError as error:
+            raise MixedFormatsError(f"Not all records in {name} can be read. {error}") from None
 
 
 def _read_entries(stream: BufferedReader, file: str) -> Generator[str, None, None]:
@@ -127,14 +121,14 @@ def _read_entries(stream: BufferedReader, file: str) -> Generator[str, None, Non
         ) from None
     except Exception as error:  # Each compression module has its own exception types
         raise CountersignError(
-            f"{file} cannot be read to its end: {error}. It may be truncated or corrupt: fetch it again."
+            f"{file} cannot be read to its end: {error}. It may be truncated or corrupt: fetch it again. If you joined several files, pass each as an argument instead."
         ) from error
 
 
-def _show_progress(log_entries: Iterator[str], stream: BinaryIO) -> Iterator[str]:
+def _show_progress(log_entries: Iterator[str], stream: BinaryIO, began: float) -> Iterator[str]:
     """Shows the progress on stderr if reading takes long."""
     size = os.fstat(stream.fileno()).st_size if stream.seekable() else 0
-    due = time.monotonic() + _PROGRESS_DELAY_SECONDS
+    due = began + _PROGRESS_DELAY_SECONDS
     is_shown = False
     for number, entry in enumerate(log_entries):
         if number % 1024 == 0 and time.monotonic() > due:
@@ -155,7 +149,7 @@ def warn_of_unreadable_lines(line_count: int) -> None:
 
 
 def report_unusable_log(error: CountersignError, options: argparse.Namespace) -> int:
-    is_piped = options.file is None and not wants_stored_log(options)
+    is_piped = not options.files and not wants_stored_log(options)
     if is_piped and isinstance(error, NoRecordError):
         return print_and_return_status(
             2, f"{error} To read the log that the cluster has stored, add --stored."

@@ -6,7 +6,7 @@ second copy of the few records that a flood of others must not push out, such as
 
 from collections.abc import Iterator, Sequence
 from datetime import datetime
-from typing import Final, NamedTuple
+from typing import Final
 from urllib.parse import urlencode
 
 from countersign.api.log_segment import COLLECTION
@@ -14,6 +14,7 @@ from countersign.api.names import MANUAL
 from countersign.cli.cluster.kubectl import KubectlClient, KubectlError, list_if_allowed
 from countersign.cli.console.program_name import get_program_name
 from countersign.decision_log.collector_formats import NoRecordError
+from countersign.decision_log.periods import Period
 from countersign.decision_log.stored.coverage import Gap, find_gaps
 from countersign.decision_log.stored.reader import ProcessProgress, ShareReader, StoredLog
 from countersign.kube.document import JsonObject, get_list, get_name, get_string
@@ -23,11 +24,6 @@ from countersign.kube.words import format_truncated_list
 _PAGE_SIZE: Final = 250
 _MAX_GAPS_LISTED: Final = 3
 _MAX_REPLICAS_LISTED: Final = 6
-
-
-class Period(NamedTuple):
-    start: datetime
-    end: datetime
 
 
 def fetch_stored_log(cluster: KubectlClient, now: datetime) -> StoredLog:

@@ -23,10 +23,10 @@ from countersign.cli.commands.log_input import (
     pluralize,
     print_and_return_status,
     read_log,
+    read_logs,
     report_unusable_log,
 )
 from countersign.cli.commands.log_stored import (
-    Period,
     describe_completeness,
     describe_unstopped_processes,
     fetch_stored_log,
@@ -35,6 +35,7 @@ from countersign.cli.commands.log_stored import (
 )
 from countersign.cli.commands.log_votes import audit_votes, print_votes
 from countersign.cli.console.terminal import Terminal
+from countersign.decision_log.periods import Period
 from countersign.decision_log.proofs.audit import VoteAudit
 from countersign.decision_log.stored.verification import verify_stored_log
 from countersign.decision_log.verification import (
@@ -112,7 +113,8 @@ def check_log(options: argparse.Namespace, observe: RecordObserver | None = None
     witnesses = _read_witnesses(options.against, cluster)
     if options.stored:
         return _check_stored_log(cluster, witnesses, observe)
-    result = read_log(options.file or "-", partial(verify_log, observe=observe))
+    result = LogVerification()
+    read_logs(options.files, partial(verify_log, observe=observe, earlier=result))
     return _check_log_file(result, witnesses, is_complete_log=not options.rotated)
 
 

@@ -32,7 +32,7 @@ def _describe_signed_votes(audit: VoteAudit) -> Iterator[str]:
         counts.update((vote.reviewer, key) for key in keys)
     if not counts:
         return
-    yield f"Signed votes: {len(audit.acts_by_vote)} of {len(audit.keys_by_vote)}. Check that these keys are the reviewers' own:"
+    yield f"Signed votes: {len(audit.statements_by_vote)} of {len(audit.keys_by_vote)}. Check that these keys are the reviewers' own:"
     reviewers_by_key = defaultdict(list)
     for (reviewer, key), count in sorted(counts.items()):
         reviewers_by_key[key].append(reviewer)

@@ -31,7 +31,8 @@ from countersign.cli.console.program_name import get_program_name
 from countersign.cli.console.terminal import Terminal, style_dim
 from countersign.decision.identify import is_machine_username
 from countersign.decision_log.collector_formats import NoRecordError
-from countersign.decision_log.reader import EARLIEST_TIME, read_records
+from countersign.decision_log.periods import EARLIEST_TIME
+from countersign.decision_log.reader import read_records
 from countersign.kube.clock import SystemClock
 from countersign.kube.document import JsonObject, get_list, get_mapping, get_name, get_string
 from countersign.kube.durations import render_duration

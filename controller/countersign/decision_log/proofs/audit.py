@@ -26,13 +26,22 @@ class LoggedVote(NamedTuple):
         return f"{self.reviewer}: {self.verdict} {self.request}"
 
 
+class SignedStatement(NamedTuple):
+    """What an auditor needs of a statement whose signature is valid."""
+
+    act: Act
+    agents: frozenset[str]
+    required: int
+    """The number of approvals that the change request needed when it was opened."""
+
+
 @dataclass(slots=True)
 class VoteAudit:
     keys_by_vote: dict[LoggedVote, tuple[str, ...]]
     """The fingerprints of the keys that signed each vote. An unproven vote has none."""
     deleting_votes: set[LoggedVote]
     """The votes with which a record says that a deletion was allowed."""
-    acts_by_vote: dict[LoggedVote, Act] = field(default_factory=dict)
+    statements_by_vote: dict[LoggedVote, SignedStatement] = field(default_factory=dict)
     """What each signed vote is about."""
     cluster_names: dict[str, str] = field(default_factory=dict)
     """The clusters that the signed statements name, by their UIDs."""
@@ -105,7 +114,7 @@ class VoteCollector:
     def _check_vote(self, vote: LoggedVote, audit: VoteAudit) -> None:
         from countersign.decision_log.proofs.checks import InvalidProofError, check_proof  # noqa: PLC0415  # A log without proofs need not wait for `cryptography` to load.
 
-        acts_by_key = {}
+        statements_by_key = {}
         for proof in self._proofs[vote]:
             try:
                 act = check_proof(proof, vote.request, vote.verdict, self._lists)
@@ -121,10 +130,14 @@ class VoteCollector:
                     f"The proof of `{vote}` is for another object than the one that was deleted."
                 )
                 return
-            acts_by_key[proof["key"]] = act
-            if act.cluster_uid not in audit.cluster_names:
-                fields = parse_statement_fields(proof["statement"])
-                audit.cluster_names[act.cluster_uid] = get_string(fields, "cluster.name")
-        audit.keys_by_vote[vote] = tuple(acts_by_key)
-        if acts_by_key:  # The request's name is a digest of its act, so all proofs have the same.
-            audit.acts_by_vote[vote] = next(iter(acts_by_key.values()))
+            fields = parse_statement_fields(proof["statement"])
+            statements_by_key[proof["key"]] = _summarize_statement(act, fields)
+            audit.cluster_names.setdefault(act.cluster_uid, get_string(fields, "cluster.name"))
+        audit.keys_by_vote[vote] = tuple(statements_by_key)
+        if statements_by_key:  # The request's name is a digest of its act, so all have the same.
+            audit.statements_by_vote[vote] = next(iter(statements_by_key.values()))
+
+
+def _summarize_statement(act: Act, fields: JsonObject) -> SignedStatement:
+    agents = (str(value) for path, value in fields.items() if path.startswith("requester.agents["))
+    return SignedStatement(act, frozenset(agents), fields["required"])

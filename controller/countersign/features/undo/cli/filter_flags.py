@@ -6,19 +6,9 @@ from datetime import datetime
 from typing import Final
 
 from countersign.cli.arguments import parse_since_argument
+from countersign.kube.times import parse_typed_time
 
 _NAMESPACE_OR_NONE: Final = "([a-z0-9]([-a-z0-9]{0,61}[a-z0-9])?)?"
-# `fromisoformat` accepts far more. It reads 18.30 as a fraction of a second after 18:00, 18-15 as
-# 18:00 in a distant time zone, and 2026-12-24+01:00 as one o'clock.
-_DAY: Final = "[0-9]{4}-([0-9]{2}-[0-9]{2}|W[0-9]{2}(-[1-7])?)"
-_ZONE_HOURS: Final = "[-+](0[0-9]|1[0-4])"
-_ZONE: Final = f"Z|{_ZONE_HOURS}:?(00|30|45)"
-_CLOCK: Final = (
-    f"[0-9]{{2}}(:?[0-9]{{2}})?( ?({_ZONE}))?"
-    f"|[0-9]{{2}}:?[0-9]{{2}}:?[0-9]{{2}}([.,][0-9]+)?( ?({_ZONE}|{_ZONE_HOURS}))?"
-)
-# For example: 2026-12-24, 2026-12-24T18:00, 2026-12-24 18:00:30Z or 2026-12-24T18:00+01:00
-_TIME: Final = f"{_DAY}([T_ ]({_CLOCK}))?"
 
 
 def add_history_filter_flags(parser: argparse.ArgumentParser) -> None:
@@ -55,7 +45,7 @@ def _parse_since_argument(value: str) -> datetime:
     try:
         if "-" not in value[1:]:
             return parse_since_argument(value.lower())
-        written = _parse_time(value.upper().replace(" UTC", "Z"))
+        written = parse_typed_time(value)
         time = written.astimezone()
     except (ValueError, OverflowError, argparse.ArgumentTypeError):
         raise argparse.ArgumentTypeError(
@@ -68,10 +58,3 @@ def _parse_since_argument(value: str) -> datetime:
             "add a zone, as in 2026-12-24T18:00Z"
         )
     return time
-
-
-def _parse_time(text: str) -> datetime:
-    """Parses an ISO 8601 time. Raises ValueError if the user could have meant another time."""
-    if not re.fullmatch(_TIME, text):
-        raise ValueError(text)
-    return datetime.fromisoformat(text)
