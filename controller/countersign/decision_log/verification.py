@@ -245,10 +245,12 @@ def has_valid_hash(record_fields: Json) -> bool:
     A log collector may have written 12.0 as 12, 12 as 12.0, or the time with other digits.
     """
     body = {key: value for key, value in record_fields.items() if key != "hash"}
-    return record_fields["hash"] in (
-        _compute_sha256(render_canonical_json(body)),
-        _compute_sha256(render_canonical_json(_normalize_record(body))),
-    )
+    normalized = _normalize_record(body)
+    spellings = [body, normalized]
+    if normalized.get("milliseconds") == 0:  # The record of a removal has 0, and not 0.0.
+        spellings.append({**normalized, "milliseconds": 0})
+    hashes = (_compute_sha256(render_canonical_json(spelling)) for spelling in spellings)
+    return record_fields["hash"] in hashes
 
 
 def compute_record_digest(record_fields: JsonObject) -> str:
