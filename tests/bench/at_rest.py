@@ -14,7 +14,7 @@ from contextlib import contextmanager
 from countersign.api.names import AGENT_RULES_PATH, ANNOTATION_ANSWERS
 from countersign.certificates.serving import POLL_SECONDS
 from tests.bench.bystanders import set_always_values
-from tests.controlplane import jsonlines, kubeconfig, up
+from tests.controlplane import jsonlines, kubeconfig, people, up
 from tests.controlplane.api import Api, Json, path
 from tests.controlplane.chart import NAMESPACE
 from tests.controlplane.localplane import LocalControlPlane
@@ -23,6 +23,9 @@ from tests.controlplane.paths import ROOT, Layout
 from tests.controlplane.progress import Progress
 
 MINUTES = 2
+AGENTS = 40
+OPERATOR_BAR = 330
+"""The most requests that the operator may send in a minute."""
 _SETTLE = 30.0  # seconds
 _READS = ("get", "list", "watch")
 _OUR_ACCOUNTS = f"system:serviceaccount:{NAMESPACE}:"
@@ -33,6 +36,13 @@ _POLICY = {
     "omitStages": ["RequestReceived"],
     "rules": [{"level": "Metadata"}],
 }
+
+
+def _add_agents(admin: Api) -> None:
+    for number in range(len(people.AGENT_ROLES), AGENTS):
+        name = f"agent-{number}"
+        admin.create(path("agentidentities"), people.identity(name))
+        people.bind(admin, people.AGENT_ROLE, people.service_account(people.AGENTS, name), name)
 
 
 @contextmanager
@@ -55,26 +65,31 @@ def _start_audited_cluster(layout: Layout, progress: Progress) -> Iterator[None]
         template["metadata"]["annotations"] = {ANNOTATION_ANSWERS: AGENT_RULES_PATH}
         with Api(kubeconfig.load(layout.kubeconfig)) as admin:
             admin.create(path("deployments", namespace=NAMESPACE), webhook)
+            _add_agents(admin)
         time.sleep(_SETTLE)
         yield
     finally:
         up.down(layout, progress)
 
 
-def _print_rates(events: list[Json]) -> None:
+def _print_rates(events: list[Json]) -> dict[str, float]:
+    """Returns each sender's requests per minute."""
     by_sender = defaultdict[str, list[Json]](list)
     for event in events:
         user = event["user"].get("username", "")
         is_ours = user.startswith(_OUR_ACCOUNTS)
         by_sender[user.removeprefix(_OUR_ACCOUNTS) if is_ours else "Kubernetes"].append(event)
     print("\n  each minute at rest     requests   writes   kB of audit log")
+    rates = {}
     for sender, logged in sorted(by_sender.items()):
         verbs = [event["verb"] for event in logged if event["stage"] == "ResponseComplete"]
+        rates[sender] = len(verbs) / MINUTES
         writes = sum(verb not in _READS for verb in verbs)
         kilobytes = len(json.dumps(logged, separators=(",", ":"))) / 1000
         print(
-            f"  {sender:<22} {len(verbs) / MINUTES:>9.0f} {writes / MINUTES:>8.0f} {kilobytes / MINUTES:>17.0f}"
+            f"  {sender:<22} {rates[sender]:>9.0f} {writes / MINUTES:>8.0f} {kilobytes / MINUTES:>17.0f}"
         )
+    return rates
 
 
 def main() -> int:
@@ -83,5 +98,8 @@ def main() -> int:
     with _start_audited_cluster(layout, progress):
         earlier = len(jsonlines.read(layout.audit_log))
         time.sleep(60 * MINUTES)
-        _print_rates(jsonlines.read(layout.audit_log)[earlier:])
-    return 0
+        rates = _print_rates(jsonlines.read(layout.audit_log)[earlier:])
+    is_met = rates["countersign-operator"] <= OPERATOR_BAR
+    verdict = "met" if is_met else "missed"
+    print(f"\n  With {AGENTS} agents, the operator's bar of {OPERATOR_BAR} requests is {verdict}.")
+    return 0 if is_met else 1

@@ -162,18 +162,44 @@ def test_authorizers_are_queried_twice_after_a_change_then_once_a_minute(cluster
         assert len(cluster.asked) == times * once, "twice after a change, then once a minute"
 
 
-def test_each_reconcile_rechecks_the_permissions_of_only_a_batch_of_agents(cluster, monkeypatch):
-    monkeypatch.setattr(reconciler, "_MAX_RECHECKS_PER_PASS", 2)
-    for name in ("a", "b", "c"):
-        cluster.story.add_agent(name)
-    cluster.assess()
-    rounds = []
+@pytest.fixture
+def forty_agents(cluster):
+    """The reviews that follow their registration, and the repetition, have been sent."""
+    for number in range(39):
+        cluster.story.add_agent(f"agent-{number}")
     for _ in range(2):
-        cluster.asked.clear()
-        cluster.assess(after=PERIOD)
-        rounds.append({user.rpartition(":")[2] for user, _ in cluster.asked} - {"anonymous"})
-    assert sorted(map(len, rounds)) == [2, 2]
-    assert rounds[0] | rounds[1] == {"kiro", "a", "b", "c"}
+        cluster.assess(after=DEBOUNCE)
+    cluster.asked.clear()
+    return cluster
+
+
+def test_routine_reviews_keep_their_budget_and_reach_forty_agents_in_half_an_hour(forty_agents):
+    forty_agents.granted.add("serviceaccounts/token")
+    for _ in range(30):
+        forty_agents.assess(after=PERIOD - DEBOUNCE)
+        forty_agents.assess(after=DEBOUNCE)  # A pass that a watch has caused gets no new budget.
+    assert len(forty_agents.asked) / 30 == pytest.approx(30, abs=1)
+    names = [
+        each["metadata"]["name"] for each in forty_agents.world.list_objects("agentidentities")
+    ]
+    assert [forty_agents.held(name)[0] for name in names] == ["False"] * 40
+
+
+def test_change_of_rbac_is_checked_twice_although_the_budget_is_spent(forty_agents):
+    forty_agents.assess(after=PERIOD)
+    forty_agents.asked.clear()
+    forty_agents.may(MINT)
+    for _ in range(3):
+        forty_agents.assess(after=DEBOUNCE)
+    assert forty_agents.asked.count((KIRO, RbacRequest("create", "", "serviceaccounts/token"))) == 2
+
+
+def test_lost_status_is_written_again_before_the_agents_next_review(forty_agents):
+    for identity in forty_agents.world.list_objects("agentidentities"):
+        name = identity["metadata"]["name"]
+        forty_agents.world.update("agentidentities", name, lambda stored: stored.pop("status"))
+    forty_agents.assess(after=PERIOD)
+    assert all("status" in each for each in forty_agents.world.list_objects("agentidentities"))
 
 
 def test_subject_access_reviews_that_several_agents_need_are_sent_once(cluster):

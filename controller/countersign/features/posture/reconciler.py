@@ -1,7 +1,7 @@
 """Reports each agent's open bypasses in the status of its AgentIdentity, a metric and Events.
 
-It runs after each change of identities or of their roles and bindings, and once a minute, since
-other authorizers do not announce changes. See docs/security/check-for-bypasses.md.
+It runs after each change of identities or of their roles and bindings. Other authorizers do not
+announce changes, so it also asks them about a few agents each minute. See docs/security/check-for-bypasses.md.
 
 The status has the condition `Held`. It is True if the agent cannot bypass Countersign directly.
 """
@@ -45,11 +45,10 @@ PERIOD: Final = 60.0
 DEBOUNCE: Final = 2.0
 _MAX_CONCURRENT_REVIEWS: Final = 8
 _MAX_USERS_PER_AGENT: Final = 12
-_MAX_RECHECKS_PER_PASS: Final = 100
-"""How many agents are rechecked with SubjectAccessReviews in one pass.
+_ROUTINE_REVIEWS_PER_PERIOD: Final = 30
+"""The average number of SubjectAccessReviews for agents whose RBAC permissions have not changed.
 
-The least recently checked come first. The limit keeps a thousand agents from overloading the API
-server.
+The least recently checked come first. So the cost at rest does not grow with the number of agents.
 """
 _MAX_MESSAGE_LENGTH: Final = 1000
 _PLURAL: Final = "agentidentities"
@@ -101,8 +100,10 @@ class PostureReconciler:
         self._review_results: dict[str, _AccessReviewResults] = {}
         self._assessed: dict[tuple[str, bool], tuple[object, Posture]] = {}
         self._reported: dict[str, Posture] = {}
-        # how many more agents' permissions may be rechecked in this reconcile
-        self._recheck_budget = 0
+        self._period_began = clock.monotonic()
+        # How many routine reviews may still be sent. An agent's check is never cut short, so this
+        # can become negative, which the next periods make up for.
+        self._routine_budget = 0
         # SubjectAccessReview results, cached for one reconcile
         self._answers: dict[tuple[str, frozenset[str], str, RbacRequest], bool] = {}
 
@@ -137,7 +138,7 @@ class PostureReconciler:
         terms = self._build_context(snapshot)
         found: dict[str, Posture] = {}
         self._answers.clear()
-        self._recheck_budget = _MAX_RECHECKS_PER_PASS
+        self._begin_period_if_due()
         for identity in sorted(identities, key=self._get_last_check_time):
             posture = await self._assess_agent_for_bypasses(identity, rbac, terms)
             found[identity.meta.name] = posture
@@ -152,6 +153,13 @@ class PostureReconciler:
         self._outputs.metrics.set_agents_without_bypass(
             {name: posture.has_no_direct_bypass for name, posture in found.items()}
         )
+
+    def _begin_period_if_due(self) -> None:
+        now = self._clock.monotonic()
+        if now - self._period_began >= PERIOD - 1:
+            self._period_began = now
+            self._routine_budget = min(self._routine_budget, 0) + _ROUTINE_REVIEWS_PER_PERIOD
+            self._reported.clear()  # So a status is written again if a write conflict has lost it.
 
     def _get_last_check_time(self, identity: AgentIdentity) -> float:
         asked = self._review_results.get(identity.meta.name)
@@ -172,18 +180,14 @@ class PostureReconciler:
         by_rbac = await self._assess_agent_if_inputs_changed(identity, rbac, posture_context)
         asked = self._review_results.get(name)
         # Send the SubjectAccessReviews if RBAC has changed what the agent may do (`not known`).
-        # Repeat them in the next pass, since the first answers may be stale, and then each PERIOD.
+        # Repeat them in the next pass, since the first answers may be stale, and then as routine.
         known = asked is not None and asked.rbac_posture == by_rbac
+        is_routine = asked is not None and known and asked.rechecked
         is_due = (
-            asked is not None
-            and (not asked.rechecked or now - asked.checked_at >= PERIOD - 1)
-            and self._recheck_budget > 0
+            self._routine_budget > 0 and self._get_last_check_time(identity) < self._period_began
         )
-        if asked is None or not known or is_due:
-            self._recheck_budget -= 1
-            # Forget the status that was last reported, so that it is written again if a write
-            # conflict lost it.
-            self._reported.pop(name, None)
+        if asked is None or not is_routine or is_due:
+            sent_before = len(self._answers)
             try:
                 answers = await self._run_access_reviews(
                     list_users_agent_can_act_as(identity, rbac)[:_MAX_USERS_PER_AGENT],
@@ -192,6 +196,8 @@ class PostureReconciler:
             except ApiError as error:
                 _log.warning("The authorizers could not be asked about %s: %s", name, error)
                 return by_rbac
+            if is_routine:
+                self._routine_budget -= len(self._answers) - sent_before
             asked = self._review_results[name] = _AccessReviewResults(
                 by_rbac, answers, now, rechecked=known
             )
