@@ -58,6 +58,7 @@ FAULTS = {
     "NotificationsFail": {"countersign_notification_addresses_failing": "1x120"},
     "ProtectionWeakened": {"countersign_protection_weakened_total": "0x59 1x60"},
     "ReplicaDown": {'up{job="countersign/countersign-webhook"}': "0x120"},
+    "RequestWaiting": {"countersign_oldest_pending_request_age_seconds": "14000+60x120"},
     "ReviewerKeysExpire": {KEYS_EXPIRY: f"{14 * DAY}x120"},
     "TooFewReviewers": {"countersign_environment_satisfiable": "0x120"},
     "UnreadableReviews": {"countersign_webhook_unreadable_total": "0+1x120"},

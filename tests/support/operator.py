@@ -24,6 +24,7 @@ from countersign.kube.document import JsonObject
 from countersign.kube.errors import CannotDecideError
 from countersign.operator.break_glass import BreakGlassReconciler
 from countersign.operator.change_request.orphans import OrphanedApprovalReconciler
+from countersign.operator.change_request.queue import QueueReporter
 from countersign.operator.change_request.reconciler import ChangeRequestReconciler
 from countersign.operator.context import OperatorContext
 from countersign.operator.extension import OperatorExtension
@@ -165,6 +166,7 @@ class OperatorHarness:
         self.drift = by_type[ProtectionDriftReconciler]
         self.break_glass = by_type[BreakGlassReconciler]
         self.orphans = by_type[OrphanedApprovalReconciler]
+        self.queue = by_type[QueueReporter]
         self.lifecycle = by_type[ChangeRequestReconciler]
         self.retention = by_type[RetentionReconciler]
         self.pruner = by_type[HistoryPruneReconciler]

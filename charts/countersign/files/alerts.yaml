@@ -188,6 +188,13 @@ groups:
       summary: 'Agent {{ $labels.agent }} has permissions that bypass Countersign'
       description: 'The condition Held of the AgentIdentity says what it could do, and which binding grants it. Remove those permissions.'
       runbook: docs/operations.md#countersignagentnotheld
+  - alert: CountersignRequestWaiting
+    expr: max(countersign_oldest_pending_request_age_seconds) > 4 * 3600
+    labels: {severity: warning}
+    annotations:
+      summary: 'A change request has been pending for {{ $value | humanizeDuration }}'
+      description: 'kubectl countersign list shows the pending requests. Ask a reviewer to approve or reject them.'
+      runbook: docs/operations.md#countersignrequestwaiting
   - alert: CountersignTooFewReviewers
     expr: min by (environment) (countersign_environment_satisfiable) == 0
     for: 1h

@@ -34,6 +34,7 @@ from countersign.operator.certificate import CertificateRotator
 from countersign.operator.change_request.impact import ImpactAnalyzer
 from countersign.operator.change_request.labels import LabelHistory
 from countersign.operator.change_request.orphans import OrphanedApprovalReconciler
+from countersign.operator.change_request.queue import QueueReporter
 from countersign.operator.change_request.reconciler import ChangeRequestReconciler, CleanupSettings
 from countersign.operator.change_request.retainer import DataRetainer
 from countersign.operator.change_request.vote_log import VoteLog
@@ -191,6 +192,7 @@ def build_operator(
         *before_requests,
         _build_change_request_reconcilers(context, retainer, label_history),
         OrphanedApprovalReconciler(context.api),
+        QueueReporter(context.statuses, context.metrics, context.clock),
         *after_requests,
         *(build_announcer(accidents) for build_announcer in announcers),
         ProtectionDriftReconciler(context.api, context.event_recorder, context.metrics),

@@ -58,6 +58,13 @@ class OperatorMetrics:
             "countersign_history_deletion_evicted_timestamp_seconds",
             "When this process last evicted a deletion's copy before it expired (Unix time), or 0.",
         )
+        self._pending = gauge(
+            "countersign_pending_requests", "Change requests that are pending; 0 on standbys."
+        )
+        self._oldest_pending = gauge(
+            "countersign_oldest_pending_request_age_seconds",
+            "How long the oldest pending change request has waited; 0 without one.",
+        )
         self._released_volumes = gauge(
             "countersign_released_volumes",
             "Volumes that retainVolumes: Always retains after their PVCs were deleted; 0 on standbys.",
@@ -154,6 +161,10 @@ class OperatorMetrics:
 
     def set_deletion_evicted(self, timestamp: float) -> None:
         self._deletion_evicted.set(timestamp)
+
+    def set_pending_requests(self, count: int, oldest_age_seconds: float) -> None:
+        self._pending.set(count)
+        self._oldest_pending.set(oldest_age_seconds)
 
     def set_released_volumes(self, count: int, size: float) -> None:
         self._released_volumes.set(count)
