@@ -61,6 +61,8 @@ POD_SECURITY = Target("", "v1", "namespaces/relabel", "payments", "payments")
 WRITE_ACCESS = replace(POD_SECURITY, resource="namespaces/write")
 LEDGER = Target("apps", "v1", "statefulsets", "ledger", "payments")
 BY_PERSON = replace(CASE, who=Human("dave", ""))
+BY_MACHINE = replace(CASE, who=Machine("ci", builtin=False))
+REVIEWER = Target("kube-countersign.dev", "v1alpha1", "reviewers", "raj", "")
 PENDING = evaluate_change_request(REQUEST, build_snapshot(REQUEST, build_person("bob")), NOW)
 NO_REVIEWERS = replace(PENDING, tally=replace(PENDING.tally, eligible=(), remaining_reviewers=()))
 CONFIRMABLE = replace(PENDING, tally=replace(PENDING.tally, confirmer="dave"))
@@ -73,8 +75,13 @@ ANSWERS = {
         denial.deny_pending_approval(
             BY_PERSON, REQUEST, NO_REVIEWERS, advice=DenialAdvice(can_confirm=True)
         ),
+        denial.deny_pending_approval(BY_MACHINE, REQUEST, None),
+        denial.deny_pending_approval(CASE, REQUEST, NO_REVIEWERS),
         denial.deny_pending_approval(
-            replace(CASE, who=Machine("ci", builtin=False)), REQUEST, None
+            replace(BY_MACHINE, operation="UPDATE", target=REVIEWER),
+            replace(REQUEST, operation="UPDATE", target=REVIEWER),
+            NO_REVIEWERS,
+            advice=DenialAdvice(removes_key=True),
         ),
         denial.deny_pending_approval(CASE, REQUEST, None, advice=DenialAdvice(is_repeat=True)),
         denial.deny_pending_approval(CASE, REQUEST, None, UNKNOWN),

@@ -38,7 +38,7 @@ RESTORABLE = "Restorable until 2026-11-29."
 RETAINED = "Restorable until 2026-11-29, then lost."
 NAMESPACE = ("", "namespaces")
 CLAIM = ("", "persistentvolumeclaims")
-CUSTOM = "If there are custom resources, deleting them can permanently delete data elsewhere, such as a database."
+CUSTOM = "Deleting custom resources, listed or not, can permanently delete data elsewhere, such as a database."
 LOST_SECRETS = "Countersign cannot list Secrets. Assume that they are lost."
 RESTORED_SECRETS = "Countersign cannot list Secrets, but can restore them."
 SECRETS = f"{CUSTOM} {LOST_SECRETS}"
@@ -146,7 +146,7 @@ def test_deletion_is_shown_as_restorable_only_if_the_operators_status_says_so(
             {"span": "7d", "objects": "a copy of it"},
             f"1 PersistentVolumeClaim. {RESTORABLE}",
         ),
-        (CLAIM, [""], {}, "Permanently lost: the object. 1 PersistentVolumeClaim."),
+        (CLAIM, [""], {}, "Permanently lost: its manifest. 1 PersistentVolumeClaim."),
         (NAMESPACE, ["", ""], {}, f"Permanently lost: {EVERYTHING}"),
         (NAMESPACE, ["2Gi", ""], {}, "2 GiB on 1 volume. Permanently lost."),
     ],

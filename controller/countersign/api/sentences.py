@@ -3,7 +3,8 @@
 - Released plugins parse these sentences, so the cluster still writes them, and their wording must
   not change. tests/e2e/test_released_plugins.py runs those plugins.
 - Today's code reads fields (api/status.py). It parses a status only if its operator wrote the
-  sentence without the fields, such as `kept` without `retention`, and for the notes on write access.
+  sentence without the fields, such as `kept` without `retention`, and for the notes on write access
+  and on the quorum.
 - kubectl prints only the text of a denial, without its `details.causes`. So the plugin recognises
   denials by the phrases below.
 """
@@ -73,8 +74,19 @@ def parse_suspension_ids_from_denials(dry_run_errors: str) -> dict[str, str]:
 
 # --- Texts in a ChangeRequest's status.message ---
 
+TOO_FEW_REVIEWERS: Final = "Too few reviewers can approve this request, so waiting does not help."
+EXTRA_FOR_MACHINE: Final = "A machine needs one extra approval, since a reviewer may control it."
+EXTRA_FOR_UNKNOWN_USERNAME: Final = (
+    "A username that no Reviewer has needs one extra approval, since a reviewer may be using it."
+)
 TARGET_DELETED: Final = "The target was deleted: there is nothing left to approve."
 _FAILED: Final = ", and that failed: "
+
+
+def parse_quorum_notes(pending_message: str) -> list[str]:
+    """Says why a request needs an extra approval, and whether it cannot get enough."""
+    notes = (EXTRA_FOR_MACHINE, EXTRA_FOR_UNKNOWN_USERNAME, TOO_FEW_REVIEWERS)
+    return [note for note in notes if note in pending_message]
 
 
 def render_retention_failure(approvers: str, error: str) -> str:

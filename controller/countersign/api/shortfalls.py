@@ -54,11 +54,17 @@ def describe_shortfalls(shortfalls: Sequence[Shortfall]) -> list[str]:
 
 def _describe_shortfall(shortfall: Shortfall) -> str:
     needed = "1 approval" if shortfall.missing == 1 else f"{shortfall.missing} approvals"
+    return f"Environment {shortfall.environment} lacks {needed}{describe_restriction(shortfall)}."
+
+
+def describe_restriction(shortfall: Shortfall) -> str:
+    """Words to follow "approvals", such as " from team payments"; "" if every approval counts."""
+    words = ""
     teams = format_truncated_list(shortfall.teams, _MAX_LISTED)
     if len(shortfall.teams) == 1:
-        needed += f" from team {teams}"
+        words = f" from team {teams}"
     elif shortfall.teams:
-        needed += f" from any of the teams {teams}"
+        words = f" from any of the teams {teams}"
     if shortfall.hardware_keys_only:
-        needed += ", with a hardware key"
-    return f"Environment {shortfall.environment} lacks {needed}."
+        words += ", with a hardware key"
+    return words

@@ -131,13 +131,15 @@ class Approvers:
                 names.append(name)
         return tuple(names)
 
-    def can_count_for(self, name: str, environment: ProtectedEnvironment) -> bool:
-        """Whether this eligible Reviewer has the team and the key type that the environment needs."""
+    def can_count_for(self, name: str, environment: ProtectedEnvironment, now: datetime) -> bool:
+        """Whether this eligible Reviewer has the team and an unexpired key that the environment needs."""
         if not self._is_in_team(name, environment):
             return False
+        registered = self.snapshot.reviewers[name].keys
+        unexpired = [key for key in registered if key.not_after is None or now < key.not_after]
         if not environment.approvals.hardware_keys_only:
-            return True
-        keys = (try_parse_public_key(key.public_key) for key in self.snapshot.reviewers[name].keys)
+            return bool(unexpired)
+        keys = (try_parse_public_key(key.public_key) for key in unexpired)
         return any(key is not None and key.hardware for key in keys)
 
     def get_usernames(self, name: str) -> frozenset[str]:

@@ -189,9 +189,11 @@ def build_config_change_warnings(
     user wrote. So the warnings name the keys that the change registers, and the protection that it
     removes.
     """
-    removes = "this removes" if is_allowed else "this would remove"
+    effect = "this removes protection" if is_allowed else "this would remove protection"
+    if isinstance(new, Reviewer):
+        effect = "this widens who can approve" if is_allowed else "this would widen who can approve"
     removed = (
-        (f"{removes} protection: {'; '.join(weakened_protections)}",)
+        (f"{effect}: {'; '.join(weakened_protections)}",)
         if weakened_protections and (old is not None or new is None)
         else ()
     )

@@ -29,15 +29,14 @@ from countersign.api.names import (
     MANUAL,
     POD_SECURITY_RESOURCE,
 )
-from countersign.api.outcomes import SHARED_AGENT_NOTE
-from countersign.api.protected_kinds import KINDS, NAMESPACES, get_affected_namespace
+from countersign.api.protected_kinds import KINDS, NAMESPACES, REVIEWERS, get_affected_namespace
 from countersign.api.shortfalls import describe_shortfalls
 from countersign.api.types import ChangeRequest, Lockdown, Target
 from countersign.decision.advice import NO_ADVICE, UPDATE_IN_PLACE, DenialAdvice
 from countersign.decision.follow_up import FollowUpBlock
 from countersign.decision.identify import Actor, Agent, Human, Machine, is_shared_agent
 from countersign.decision.limits import ReachedLimit
-from countersign.decision.quorum import RequestState
+from countersign.decision.quorum import ApprovalTally, RequestState
 from countersign.decision.response import AdmissionAnswer, Reason
 from countersign.kube.times import format_time
 from countersign.kube.words import format_truncated_list
@@ -60,10 +59,14 @@ _NOT_DONE_BY_VERB: Final[Mapping[str, str]] = {
     "cordon": "Not cordoned",
 }
 _KIND_NAMES: Final = {"claim": "PVC", "volume": "PersistentVolume"}
-_TOO_FEW_REVIEWERS: Final = (
-    "Too few reviewers are eligible: require fewer approvals in the ProtectedEnvironment, or ask an administrator to use break-glass "
-    f"({MANUAL}operations/break-glass.md)."
-)
+_IF_TOO_FEW_REVIEWERS: Final[Mapping[type[Actor], str]] = {
+    Agent: "Tell the person you work for that another reviewer must be registered.",
+    Machine: "Register another reviewer, or let a reviewer make the change by hand.",
+    Human: f"Register another reviewer, or ask an administrator to use break-glass ({MANUAL}operations/break-glass.md).",
+}
+# We cannot know that a key is lost, so every such denial says this.
+_IF_KEY_IS_LOST: Final = f"If a lost key leaves the team with too few reviewers, a reviewer of another team can make this change by hand, with one approval fewer ({MANUAL}administration/manage-reviewers.md)."
+_KEY_STAYS_VALID: Final = "The key that this change removes stays valid until the change is made. A change that only removes the key passes at once."
 _NOT_A_PERMISSION_PROBLEM: Final = "This is not a permission problem"
 _REPORT_NAME_ADVICE: Final = "Give this name to the person you work for."
 # People read a machine's denial, in a pipeline's log or in Argo CD's web UI.
@@ -119,7 +122,7 @@ def deny_pending_approval(
         case Human() if state and state.tally.confirmer:
             return pending.build_for_confirmer(state.tally.confirmer)
         case Human():
-            return pending.build_for_human(context.who)
+            return pending.build_for_human()
 
 
 @dataclass(frozen=True, slots=True)
@@ -167,15 +170,11 @@ class _PendingDenial:
             f"Once you have confirmed it (until {format_time(self.request.expires_at)}), run your command again.{next_time}",
         )
 
-    def build_for_human(self, who: Human) -> AdmissionAnswer:
+    def build_for_human(self) -> AdmissionAnswer:
         name = self.request.meta.name
         needs = self._describe_needs()
-        if not who.reviewer:
-            needs += " You are not a registered Reviewer, so it needs one more approval than usual."
         if self.advice.can_confirm:
             needs += f" {_GET_A_KEY}"
-        if self.state and self.state.tally.has_too_few_reviewers:
-            needs += f" {_TOO_FEW_REVIEWERS}"
         remaining = self.state.tally.remaining_reviewers if self.state else ()
         reviewers = format_truncated_list(remaining, _MAX_NAMES_LISTED) or "nobody"
         able = f"Who can approve: {reviewers}."
@@ -201,18 +200,18 @@ class _PendingDenial:
         request = self.request
         votes = 0
         required = request.required
-        shortfalls: list[str] = []
+        obstacles: list[str] = []
         if self.state:
             votes = self.state.tally.displayed_approval_count
             required = self.state.tally.required
-            shortfalls = describe_shortfalls(self.state.tally.shortfalls)
+            obstacles = self._describe_obstacles(self.state.tally)
         until = ""
         if isinstance(self.context.who, Human):
             until = f", until {format_time(request.expires_at)}"
         needs = f"It needs {_format_number_of_approvals(required)} ({votes} of {required}{until})."
-        needs = " ".join([needs, *shortfalls])
+        needs = " ".join([needs, *obstacles])
         if is_shared_agent(self.context.who):
-            needs += f" {SHARED_AGENT_NOTE} {_WITHOUT_KUBECTL}"
+            needs += f" {_WITHOUT_KUBECTL}"
         # An agent's RoleBindings go with the namespace, and most agents may not create one.
         deletes_namespace = request.target.kind == NAMESPACES and request.operation == "DELETE"
         if deletes_namespace and isinstance(self.context.who, Agent):
@@ -233,6 +232,20 @@ class _PendingDenial:
         if self.previous_outcome:
             needs += f" The previous round has ended: {self.previous_outcome}."
         return needs
+
+    def _describe_obstacles(self, tally: ApprovalTally) -> list[str]:
+        """Says whose approvals are missing, and what to do if they may never come."""
+        who = self.context.who
+        obstacles = describe_shortfalls(tally.shortfalls)
+        if tally.why_extra_approval:
+            obstacles.append(tally.why_extra_approval)
+        if tally.has_too_few_reviewers:
+            obstacles += [sentences.TOO_FEW_REVIEWERS, _IF_TOO_FEW_REVIEWERS[type(who)]]
+        if isinstance(who, Machine) and self.request.target.kind == REVIEWERS:
+            obstacles.append(_IF_KEY_IS_LOST)
+        if self.advice.removes_key:
+            obstacles.append(_KEY_STAYS_VALID)
+        return obstacles
 
     def _build(self, *lines: str) -> AdmissionAnswer:
         causes = _build_causes("Pending", self.request.meta.name, needs_human=True)

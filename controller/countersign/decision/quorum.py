@@ -14,7 +14,8 @@ from enum import StrEnum
 from typing import Final, NamedTuple
 
 from countersign.api.names import CLOUD_LOGIN_RESOURCE, REASON_NOT_NEEDED, REASON_TARGET_CHANGED
-from countersign.api.outcomes import ReviewerVerdict
+from countersign.api.outcomes import SHARED_AGENT_NOTE, ReviewerVerdict
+from countersign.api.sentences import EXTRA_FOR_MACHINE, EXTRA_FOR_UNKNOWN_USERNAME
 from countersign.api.shortfalls import Shortfall
 from countersign.api.types import (
     Approval,
@@ -30,7 +31,14 @@ from countersign.decision.confirmation import (
     find_valid_self_confirmation,
 )
 from countersign.decision.coverage import find_protected_cloud_accounts
-from countersign.decision.identify import Actor, Agent, Human, Machine, is_shared_agent
+from countersign.decision.identify import (
+    Actor,
+    Agent,
+    Human,
+    Machine,
+    is_machine_username,
+    is_shared_agent,
+)
 from countersign.decision.request import Operation
 from countersign.decision.snapshot import Snapshot
 from countersign.decision.votes import (
@@ -93,8 +101,8 @@ class ApprovalTally:
     """The Reviewer who may confirm the request alone, by touching their key."""
     confirmation: Vote | None = None
     """The requester's own confirmation, unless reviewers reached the quorum after it."""
-    shared_agent: bool = False
-    """Whether `required` includes an extra approval because the requester is a shared agent."""
+    why_extra_approval: str = ""
+    """If `required` includes an extra approval, the sentence that says why."""
 
     @property
     def approvals_and_self_confirmation(self) -> tuple[Vote, ...]:
@@ -253,11 +261,12 @@ def count_approvals(
 
     # 2. Each environment needs its own quorum. The total never falls below `request.required`,
     # which reviewers have read. But it can rise, as when the requester's Reviewer is removed.
-    extra = int(needs_extra_approval(request.requester, snapshot, who))
+    why_extra = explain_extra_approval(request.requester, snapshot, who)
+    extra = 1 if why_extra else 0
     eligible = approvers.list_eligible()
     undecided = _omit_approvers(eligible, votes, approvers)
     tallies = tuple(
-        _count_for(environment, votes, undecided, approvers, extra)
+        _count_for(environment, votes, undecided, approvers, extra, now)
         for environment in approvers.environments
     )
     required = max([request.required, *(each.required for each in tallies)])
@@ -292,7 +301,7 @@ def count_approvals(
         usable_until=usable_until,
         confirmer=confirmer.meta.name if confirmer else "",
         confirmation=confirmation,
-        shared_agent=_is_shared(request.requester, snapshot, who),
+        why_extra_approval=why_extra,
     )
 
 
@@ -357,8 +366,8 @@ def _collect_votes(
     return tuple(votes.values()), invalid
 
 
-def needs_extra_approval(requester: Requester, snapshot: Snapshot, who: Actor | None) -> bool:
-    """Whether one of the approvers might be behind the request without our knowing (invariant 3).
+def explain_extra_approval(requester: Requester, snapshot: Snapshot, who: Actor | None) -> str:
+    """Says why an approver might be behind the request without our knowing (invariant 3), or "".
 
     That is so for four kinds of requester:
 
@@ -370,14 +379,21 @@ def needs_extra_approval(requester: Requester, snapshot: Snapshot, who: Actor | 
     `requester` is as the change request has recorded it. `who` is the requester as identified now,
     and is None outside of a decision.
     """
-    if isinstance(who, Machine) or (isinstance(who, Human) and not who.reviewer):
-        return True
+    if isinstance(who, Machine):
+        return EXTRA_FOR_MACHINE
+    if isinstance(who, Human) and not who.reviewer:
+        return EXTRA_FOR_UNKNOWN_USERNAME
     if _is_shared(requester, snapshot, who):
-        return True
-    if not requester.agents:
-        return not _is_registered(requester.username, snapshot)
-    agent = who if isinstance(who, Agent) else requester
-    return agent.username in agent.sponsors and not _is_registered(agent.username, snapshot)
+        return SHARED_AGENT_NOTE
+    username = requester.username
+    if requester.agents:
+        agent = who if isinstance(who, Agent) else requester
+        username = agent.username
+        if username not in agent.sponsors:
+            return ""
+    if _is_registered(username, snapshot):
+        return ""
+    return EXTRA_FOR_MACHINE if is_machine_username(username) else EXTRA_FOR_UNKNOWN_USERNAME
 
 
 def _is_shared(requester: Requester, snapshot: Snapshot, who: Actor | None) -> bool:
@@ -410,13 +426,16 @@ def _count_for(
     undecided: frozenset[str],
     approvers: Approvers,
     extra: int,
+    now: datetime,
 ) -> EnvironmentTally:
     counting = tuple(vote for vote in votes if approvers.counts_for(vote, environment))
     required = environment.approvals.required + extra
     quorum_at = None
     if len(counting) >= required:
         quorum_at = counting[required - 1].at
-    candidates = frozenset(name for name in undecided if approvers.can_count_for(name, environment))
+    candidates = frozenset(
+        name for name in undecided if approvers.can_count_for(name, environment, now)
+    )
     return EnvironmentTally(
         environment.meta.name, required, counting, quorum_at, environment.approvals, candidates
     )

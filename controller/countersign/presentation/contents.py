@@ -66,7 +66,7 @@ def describe_custom_resources(namespace_deletions: Iterable[RequestView], now: d
 
     The operator lists the others only once, so this also says if that was long ago.
     """
-    warning = "If there are custom resources, deleting them can permanently delete data elsewhere, such as a database."
+    warning = "Deleting custom resources, listed or not, can permanently delete data elsewhere, such as a database."
     listed_at = min((request.review.at or now for request in namespace_deletions), default=now)
     if now - listed_at <= _RECENT_LISTING:
         return warning

@@ -4,7 +4,8 @@ from collections import Counter
 from collections.abc import Iterable, Mapping
 from datetime import datetime
 
-from countersign.api.shortfalls import describe_shortfalls
+from countersign.api.sentences import parse_quorum_notes
+from countersign.api.shortfalls import describe_restriction, describe_shortfalls
 from countersign.api.status_types import Cause
 from countersign.presentation.change_requests import format_short_duration, join_truncated
 from countersign.presentation.request_view import RequestView
@@ -52,15 +53,27 @@ def describe_status(change_request: RequestView, now: datetime) -> Fact:
         )
     names = f" ({', '.join(change_request.approvers)})" if change_request.approvers else ""
     left = format_time_left(change_request, now)
-    return make_titled_fact(
-        "Status", f"Pending, {format_approval_progress(change_request)}{names}, expires in {left}"
-    )
+    progress = f"Pending, {format_approval_progress(change_request)}{names}, expires in {left}"
+    return make_titled_fact("Status", progress, _explain_uncounted_approvals(change_request))
+
+
+def _explain_uncounted_approvals(change_request: RequestView) -> str:
+    """The displayed count is that of the environment which lacks the most approvals."""
+    uncounted = len(change_request.approvers) - change_request.approved
+    if uncounted <= 0 or not change_request.shortfalls:
+        return ""
+    shortfall = max(change_request.shortfalls, key=lambda each: each.missing)
+    whose = ", ".join(change_request.approvers)
+    if change_request.approved:
+        whose = f"{uncounted} of these reviewers"
+    return f"The approval by {whose} does not count for environment {shortfall.environment}, which accepts only approvals{describe_restriction(shortfall)}."
 
 
 def describe_missing_approvals(change_request: RequestView) -> Fact:
     if not change_request.is_pending:
         return Fact("Missing", [])
-    return make_titled_fact("Missing", *describe_shortfalls(change_request.shortfalls))
+    shortfalls = describe_shortfalls(change_request.shortfalls)
+    return make_titled_fact("Missing", *shortfalls, *parse_quorum_notes(change_request.message))
 
 
 def list_request_details(

@@ -24,7 +24,9 @@ _PREDICTABLE_GROUPS: Final = frozenset(
 Other kinds have controllers that may delete anything, also outside the cluster.
 """
 _ALL_OBJECTS: Final = "every object in the namespace"
+_MANIFEST: Final = "its manifest"
 _DISPLAYED: Final = {
+    "the object": _MANIFEST,
     "every object in it": _ALL_OBJECTS,
     "every object in it, with Secrets": f"{_ALL_OBJECTS}, including Secrets",
     "all that Countersign keeps under this name. Nobody can undo it then": (
@@ -191,7 +193,7 @@ def _list_permanently_lost_resources(change_request: RequestView) -> tuple[str, 
     if retention.covers_all_objects:
         pass
     elif not retention.restorable_items:
-        lost.append(_ALL_OBJECTS if target.is_namespace else "the object")
+        lost.append(_ALL_OBJECTS if target.is_namespace else _MANIFEST)
     elif target.is_namespace:
         # Without the history, the operator saved only the namespace's workloads.
         lost += ["all Secrets", "any ServiceAccounts, policies, Jobs and custom resources"]

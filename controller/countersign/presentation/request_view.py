@@ -6,6 +6,7 @@ is empty, and an unknown field is ignored. What a reviewer signs is built from t
 instead (approvals.py).
 """
 
+import re
 from collections.abc import Mapping, Sequence
 from datetime import UTC, datetime
 from typing import Final, NamedTuple
@@ -43,6 +44,7 @@ WITHDRAWN: Final = "Withdrawn"
 """The displayed state of a withdrawn request. Its `status.outcome` is Expired."""
 
 _USES: Final = {use.value: use for use in UsageState}
+_EMPTY_KEY_LIST: Final = re.compile(r"spec\.(keys|confirmingKeys): (\{} -> absent|absent -> \{})")
 _LONG_AGO: Final = datetime.fromtimestamp(0, UTC)
 
 
@@ -299,7 +301,7 @@ def parse_change_request_view(document: JsonObject) -> RequestView:
         operation=get_string(spec, "operation"),
         target=_read_target(get_mapping(spec, "target")),
         act=identify_requested_change(document),
-        change_lines=tuple(get_list(spec, "change", "lines")),
+        change_lines=_read_change_lines(spec),
         is_triggered_deletion=get_string(spec, "operation") == "DELETE"
         and bool(get_string(spec, "change", "new")),
         volumes=get_mapping(spec, "losses").get("volumes", 0),
@@ -350,6 +352,14 @@ def identify_requested_change(document: JsonObject) -> str:
     return render_canonical_json(
         [spec.get("operation"), target, change.get("old"), change.get("new"), key]
     )
+
+
+def _read_change_lines(spec: JsonObject) -> tuple[str, ...]:
+    """The signed lines, except those about a Reviewer's empty list of keys, which only confuse."""
+    lines = get_list(spec, "change", "lines")
+    if _read_target(get_mapping(spec, "target")).kind != f"reviewers.{GROUP}":
+        return tuple(lines)
+    return tuple(line for line in lines if not _EMPTY_KEY_LIST.fullmatch(line))
 
 
 def _read_remaining_reviewers(

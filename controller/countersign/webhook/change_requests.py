@@ -27,7 +27,7 @@ from countersign.decision.limits import (
     ReachedLimit,
     find_reached_pending_request_limit,
 )
-from countersign.decision.quorum import needs_extra_approval
+from countersign.decision.quorum import explain_extra_approval
 from countersign.decision.scale_to_zero import is_target_gone
 from countersign.decision.snapshot import Snapshot
 from countersign.decision.verdict import NeedsChangeRequest, Unapproved
@@ -290,9 +290,9 @@ def _format_signed_dependents(target: Target, losses: Losses) -> tuple[str, ...]
 
 
 def count_required_approvals(facts: DecisionFacts, verdict: Unapproved) -> int:
-    """The most approvals that any environment requires, plus one if `needs_extra_approval`."""
+    """The most approvals that any environment requires, plus one if `explain_extra_approval` says so."""
     most = max((environment.approvals.required for environment in verdict.environments), default=1)
-    if needs_extra_approval(_build_requester(facts.who), facts.snapshot, facts.who):
+    if explain_extra_approval(_build_requester(facts.who), facts.snapshot, facts.who):
         return most + 1
     return most
 

@@ -89,7 +89,7 @@ def test_batch_of_22_requests_needs_one_answer_and_one_signature(signed):
     ]
     assert shown[66:70] == [
         "Reason: none given",
-        "Deletes If there are custom resources, deleting them can permanently delete data elsewhere, such as a database.",
+        "Deletes Deleting custom resources, listed or not, can permanently delete data elsewhere, such as a database.",
         "Countersign cannot list Secrets. Assume that they are lost.",
         "Requester Agent kiro, sponsored by alice",
     ]

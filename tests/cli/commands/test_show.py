@@ -50,7 +50,7 @@ def test_show_prints_the_requests_details_and_the_text_to_sign():
         "Deletes          10 GiB on 1 volume. Restorable until 2026-11-29, then lost.",
         "                 Permanently lost: load balancer payments/front.",
         "                 3 Pods, 1 Service. Restorable until 2026-11-29.",
-        "                 If there are custom resources, deleting them can permanently delete data elsewhere, such as a database.",
+        "                 Deleting custom resources, listed or not, can permanently delete data elsewhere, such as a database.",
         "                 Countersign cannot list Secrets. Assume that they are lost.",
         "Requester        Agent kiro, sponsored by alice",
         'Reason           "the environment is stale" (not verified)',

@@ -28,7 +28,7 @@ def test_pending_request_notification_has_all_a_reviewer_needs_to_act():
         "Environment: default",
         "Usage: In use: 3 of 3 pods ready. Checked just now.",
         "kiro, sponsored by alice, requested it.",
-        "Deletes: Permanently lost: load balancer payments/web. 1 Deployment. Restorable until 2026-11-29. If there are custom resources, deleting them can permanently delete data elsewhere, such as a database. Countersign cannot list Secrets. Assume that they are lost.",
+        "Deletes: Permanently lost: load balancer payments/web. 1 Deployment. Restorable until 2026-11-29. Deleting custom resources, listed or not, can permanently delete data elsewhere, such as a database. Countersign cannot list Secrets. Assume that they are lost.",
         "Review it before 2026-11-23 12:00:00 UTC:",
         f"kubectl countersign approve {REQUEST.meta.name}",
         "Reason given by the requester (not verified): \"the 'stack' is wedged\"",

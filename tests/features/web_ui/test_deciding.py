@@ -264,7 +264,7 @@ def test_batch_shows_shared_losses_before_its_requests_and_caveats_after_them(si
     names = [site.add_deletion_request(f"preview-{number}", status=status) for number in range(2)]
     page.goto(f"{URL}/together/{names[0]}")
     text = page.locator("main").inner_text()
-    order = ["a bucket", "preview-1", "are custom resources", "cannot list Secrets"]
+    order = ["a bucket", "preview-1", "Deleting custom resources", "cannot list Secrets"]
     assert sorted(order, key=text.index) == order
 
 

@@ -97,6 +97,11 @@ async def build_review_status(
     )
 
 
+async def test_workload_without_a_ready_pod_is_said_to_be_meant_to_run():
+    status = await build_review_status("deployments/web", beside={"pods/web-1": {"metadata": WEB}})
+    assert status["inUse"] == "meant to run, although no pod is ready now (0 of 1)"
+
+
 @pytest.mark.parametrize(
     ("called", "document", "use", "words"),
     [

@@ -217,8 +217,10 @@ def _describe_pending_request(request: ChangeRequest, state: RequestState) -> st
     ]
     if state.shorter_access:
         parts.insert(0, f"Approval would grant access {state.shorter_access}.")
-    if tally.shared_agent:
-        parts.append(SHARED_AGENT_NOTE)
+    if tally.why_extra_approval:
+        parts.append(tally.why_extra_approval)
+    if tally.has_too_few_reviewers:
+        parts.append(sentences.TOO_FEW_REVIEWERS)
     if tally.invalid:
         first_reason = next(iter(tally.invalid.values()))
         parts.append(f"One Approval does not count: {first_reason}")
@@ -255,7 +257,7 @@ def build_change_request_status_update(
         "quorum": {
             "approved": tally.displayed_approval_count,
             "required": tally.required,
-            "sharedAgent": tally.shared_agent,
+            "sharedAgent": tally.why_extra_approval == SHARED_AGENT_NOTE,
         },
         "approvals": [_render_vote(vote) for vote in tally.votes],
         "eligibleReviewers": list(tally.eligible),

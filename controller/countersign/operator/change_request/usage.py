@@ -308,6 +308,8 @@ def _describe_pod_readiness(active_workloads: Sequence[WorkloadSummary]) -> str:
     if not pods:
         return f"no pod runs now, but {_format_workload_names(active_workloads)} can start some"
     ready = sum(each.ready for each in pods)
+    if not ready:
+        return f"meant to run, although no pod is ready now (0 of {len(pods)})"
     return f"{ready} of {len(pods)} pods ready"
 
 

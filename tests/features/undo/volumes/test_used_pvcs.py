@@ -389,7 +389,7 @@ def test_review_does_not_call_restorable_what_would_run_again(
     create(story.world, plural, "once")
     approve(story, operator, "once", plural)
     lost, count = read_review(story)
-    assert (lost, count in ("1 Pod.", "1 object.")) == ("Permanently lost: the object.", True)
+    assert (lost, count in ("1 Pod.", "1 object.")) == ("Permanently lost: its manifest.", True)
 
 
 # --- what a custom resource stands for ---
@@ -442,7 +442,7 @@ def test_review_of_a_namespace_names_what_may_stand_for_data(story, operator, is
 def test_review_of_a_namespace_warns_of_its_custom_resources(story, operator):
     story.delete()
     reconcile_with_retention(operator)
-    assert "If there are custom resources, deleting them" in " ".join(read_review(story))
+    assert "Deleting custom resources, listed or not," in " ".join(read_review(story))
 
 
 @pytest.mark.parametrize(

@@ -1,0 +1,166 @@
+"""What requesters, reviewers and Prometheus are told about a request that is waiting."""
+
+import pytest
+
+from countersign.api import sentences
+from countersign.presentation.details import describe_missing_approvals, describe_status
+from countersign.presentation.facts import describe_changes
+from countersign.presentation.request_view import parse_change_request_view
+from tests.operator._rounds import reconcile_requests
+from tests.support.metrics import read_metric_samples
+from tests.support.objects import HOUR, build_user_info, get_software_key
+from tests.support.replicas import KIRO_USER, build_reviewer_spec, get_change_request_name
+
+PIPELINE = build_user_info("system:serviceaccount:flux-system:helm-controller")
+ALICE = build_user_info("alice@example.com")
+BY_HAND = "a reviewer of another team can make this change by hand, with one approval fewer"
+STAYS_VALID = "The key that this change removes stays valid"
+
+
+def build_key(name):
+    return {"name": name, "publicKey": get_software_key(name).public_key}
+
+
+def read_view(story, operator):
+    reconcile_requests(operator)
+    [document] = story.world.list_objects("changerequests")
+    return parse_change_request_view(document)
+
+
+def read_lines(fact):
+    return ["".join(line) for line in fact.lines]
+
+
+@pytest.fixture
+def team(story):
+    """Only Bob and Carol may approve for the environment `payments`, and registration is closed."""
+    story.update_spec("protectedenvironments", "default", registration="Closed")
+    story.add_environment(
+        "payments",
+        protectFrom="Everyone",
+        approvals={"teams": ["payments"]},
+    )
+    for name in ("bob", "carol"):
+        story.update_spec("reviewers", name, teams=["payments"])
+
+
+@pytest.mark.usefixtures("team")
+@pytest.mark.parametrize("flaw", [{"keys": []}, {"teams": []}, "expired"], ids=str)
+@pytest.mark.parametrize(
+    ("requester", "advice"),
+    [
+        (KIRO_USER, "Tell the person you work for that another reviewer"),
+        (PIPELINE, "let a reviewer make the change by hand"),
+        (ALICE, "use break-glass"),
+    ],
+    ids=["agent", "machine", "person"],
+)
+def test_everybody_is_told_once_too_few_reviewers_can_approve(
+    story, operator, requester, advice, flaw
+):
+    assert sentences.TOO_FEW_REVIEWERS not in story.delete(by=requester).message
+    assert sentences.TOO_FEW_REVIEWERS not in read_view(story, operator).message
+    for name in ("bob", "carol"):
+        expired = {"keys": [{**build_key(name), "notAfter": "2026-01-01T00:00:00Z"}]}
+        story.update_spec("reviewers", name, **(expired if flaw == "expired" else flaw))
+
+    message = story.delete(by=requester).message
+    assert (sentences.TOO_FEW_REVIEWERS in message, advice in message) == (True, True)
+    assert ("break-glass" in message) is (requester is ALICE)
+    missing = describe_missing_approvals(read_view(story, operator))
+    assert read_lines(missing)[-1] == sentences.TOO_FEW_REVIEWERS
+
+
+@pytest.mark.usefixtures("team")
+@pytest.mark.parametrize(
+    ("requester", "why"),
+    [
+        (PIPELINE, [sentences.EXTRA_FOR_MACHINE]),
+        (build_user_info("frank@example.com"), [sentences.EXTRA_FOR_UNKNOWN_USERNAME]),
+        (build_user_info("frank@example.com", "via-agent"), [sentences.EXTRA_FOR_UNKNOWN_USERNAME]),
+        (build_user_info("alice@example.com", "via-agent"), []),
+        (KIRO_USER, []),
+    ],
+    ids=["machine", "person", "person's agent", "reviewer's agent", "agent"],
+)
+def test_denial_and_review_say_why_an_extra_approval_is_needed(story, operator, requester, why):
+    spec = {"sponsorFrom": "Username", "subjects": [{"kind": "Group", "name": "via-agent"}]}
+    story.world.create("agentidentities", "assisted", spec=spec)
+    message = story.delete(by=requester).message
+    assert f"It needs {1 + len(why)} approval" in message
+    assert sentences.parse_quorum_notes(message) == why
+    assert read_lines(describe_missing_approvals(read_view(story, operator)))[1:] == why
+
+
+@pytest.mark.usefixtures("team")
+@pytest.mark.parametrize("requester", [PIPELINE, ALICE], ids=["machine", "person"])
+@pytest.mark.parametrize(
+    ("keys", "removes_key"),
+    [
+        ([build_key("bob"), build_key("new")], False),
+        (
+            [{"name": "b", "publicKey": f"{build_key('bob')['publicKey']} x"}, build_key("new")],
+            False,
+        ),
+        ([build_key("new")], True),
+        ([{**build_key("new"), "name": "main"}], True),
+    ],
+    ids=["added", "renamed", "replaced", "replaced under its name"],
+)
+def test_denial_of_a_new_key_says_what_to_do_about_a_lost_one(story, requester, keys, removes_key):
+    answer = story.write(
+        "reviewers", "bob", lambda bob: bob["spec"].update(keys=keys), by=requester
+    )
+    assert (STAYS_VALID in answer.message) is removes_key
+    assert (BY_HAND in answer.message) is (requester is PIPELINE)
+    assert "countersign: this would widen who can approve: a key is added" in answer.warnings
+
+
+@pytest.mark.usefixtures("team")
+def test_review_of_a_first_key_omits_the_signed_line_about_the_empty_list(story, operator):
+    story.world.create("reviewers", "dave", spec={**build_reviewer_spec("dave"), "keys": []})
+    keys = [build_key("dave")]
+    story.write("reviewers", "dave", lambda dave: dave["spec"].update(keys=keys), by=ALICE)
+    view = read_view(story, operator)
+    [line] = read_lines(describe_changes(view))
+    assert line.startswith("spec.keys.dave: absent -> SHA256:")
+    assert "spec.keys: {} -> absent" in view.statement
+
+
+@pytest.mark.usefixtures("team")
+def test_review_says_which_approvals_do_not_count_and_why(story, operator):
+    story.add_reviewer("raj")
+    story.update_spec("protectedenvironments", "default", protectFrom="Everyone")
+    request = get_change_request_name(story.delete(by=PIPELINE))
+    why = (
+        "does not count for environment payments, which accepts only approvals from team payments."
+    )
+
+    def read_status_after(reviewer):
+        assert story.sign(request, reviewer).allowed
+        return read_lines(describe_status(read_view(story, operator), story.world.now))[1:]
+
+    assert read_status_after("raj") == [f"The approval by raj {why}"]
+    assert read_status_after("bob") == [f"The approval by 1 of these reviewers {why}"]
+
+
+def test_metrics_count_pending_requests_and_the_age_of_the_oldest(story, operator):
+    def read_metrics():
+        operator.watches.deliver_pending_events()
+        operator.reconcile_once(operator.lifecycle)
+        operator.watches.deliver_pending_events()
+        operator.reconcile_once(operator.queue)
+        samples = read_metric_samples(operator.metrics)
+        age = samples["countersign_oldest_pending_request_age_seconds"]
+        return samples["countersign_pending_requests"], age / 3600
+
+    story.add_namespace("shop")
+    older = get_change_request_name(story.delete())
+    story.wait(3 * HOUR)
+    newer = get_change_request_name(story.delete("shop"))
+    story.wait(2 * HOUR)
+    assert read_metrics() == (2, 5)
+    story.sign(older)
+    assert read_metrics() == (1, 2)
+    story.sign(newer, verdict="Reject")
+    assert read_metrics() == (0, 0)
