@@ -75,13 +75,12 @@ ANSWERS = {
         denial.deny_pending_approval(
             BY_PERSON, REQUEST, NO_REVIEWERS, advice=DenialAdvice(can_confirm=True)
         ),
-        denial.deny_pending_approval(BY_MACHINE, REQUEST, None),
+        denial.deny_pending_approval(BY_MACHINE, REQUEST, NO_REVIEWERS),
         denial.deny_pending_approval(CASE, REQUEST, NO_REVIEWERS),
         denial.deny_pending_approval(
             replace(BY_MACHINE, operation="UPDATE", target=REVIEWER),
             replace(REQUEST, operation="UPDATE", target=REVIEWER),
             NO_REVIEWERS,
-            advice=DenialAdvice(removes_key=True),
         ),
         denial.deny_pending_approval(CASE, REQUEST, None, advice=DenialAdvice(is_repeat=True)),
         denial.deny_pending_approval(CASE, REQUEST, None, UNKNOWN),

@@ -11,13 +11,7 @@ from typing import Final
 
 from countersign.api.finalizers import describe_finalizers
 from countersign.api.names import GROUP, PERSON_PREFIX
-from countersign.api.protected_kinds import (
-    CREATOR_TRACKED_KINDS,
-    NAMESPACES,
-    PVCS,
-    REVIEWERS,
-    RUNNING_KINDS,
-)
+from countersign.api.protected_kinds import CREATOR_TRACKED_KINDS, NAMESPACES, PVCS, RUNNING_KINDS
 from countersign.api.types import ChangeRequest, Mode
 from countersign.decision.classify import Deletion, is_scale_to_zero
 from countersign.decision.decide import DecisionFacts
@@ -25,8 +19,6 @@ from countersign.decision.identify import is_shared_agent
 from countersign.decision.own_work import NEVER_OWN, get_creator_of_target, list_creator_names
 from countersign.decision.queues import build_requester_queue_key
 from countersign.decision.request import Operation, Request
-from countersign.decision.weakening import strip_key_comment
-from countersign.kube.document import JsonObject, get_list, get_string
 from countersign.kube.words import format_truncated_list
 
 _MAX_KINDS_LISTED: Final = 3
@@ -64,8 +56,6 @@ class DenialAdvice:
     """The environments would accept a person's own confirmation of this change."""
     in_place: bool = False
     """The request deletes a workload, which the requester may only want to change."""
-    removes_key: bool = False
-    """The change also removes a key from a Reviewer, which by itself would need no approval."""
 
 
 NO_ADVICE: Final = DenialAdvice()
@@ -77,7 +67,7 @@ def build_advice(request: Request, pending: ChangeRequest, facts: DecisionFacts)
         each.people_confirm for each in facts.applicable.environments if each.mode is Mode.ENFORCE
     )
     if not isinstance(change, Deletion):
-        return DenialAdvice(can_confirm=can_confirm, removes_key=_removes_reviewer_key(request))
+        return DenialAdvice(can_confirm=can_confirm)
     deletes = request.operation is Operation.DELETE
     can_update = not any(each.requires_write_access for each in facts.applicable.environments)
     hint = ""
@@ -96,19 +86,6 @@ def build_advice(request: Request, pending: ChangeRequest, facts: DecisionFacts)
         helm=build_helm_warnings(change) if deletes else (),
         can_confirm=can_confirm,
         in_place=deletes and is_first_workload and can_update,
-    )
-
-
-def _removes_reviewer_key(request: Request) -> bool:
-    def list_keys(reviewer: JsonObject | None) -> set[tuple[str, str]]:
-        return {
-            (field, strip_key_comment(get_string(key, "publicKey")))
-            for field in ("keys", "confirmingKeys")
-            for key in get_list(reviewer, "spec", field)
-        }
-
-    return request.kind == REVIEWERS and bool(
-        list_keys(request.old_object) - list_keys(request.object)
     )
 
 

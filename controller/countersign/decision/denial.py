@@ -65,8 +65,10 @@ _IF_TOO_FEW_REVIEWERS: Final[Mapping[type[Actor], str]] = {
     Human: f"Register another reviewer, or ask an administrator to use break-glass ({MANUAL}operations/break-glass.md).",
 }
 # We cannot know that a key is lost, so every such denial says this.
-_IF_KEY_IS_LOST: Final = f"If a lost key leaves the team with too few reviewers, a reviewer of another team can make this change by hand, with one approval fewer ({MANUAL}administration/manage-reviewers.md)."
-_KEY_STAYS_VALID: Final = "The key that this change removes stays valid until the change is made. A change that only removes the key passes at once."
+_IF_KEY_IS_LOST: Final = f"If the team has lost a key or a reviewer, a reviewer of another team can make this change by hand, with one approval fewer ({MANUAL}administration/manage-reviewers.md)."
+# Every waiting update says this, even if it removes no key: server-side apply leaves a key in place
+# that another client has added, although the manifest no longer has it.
+_KEYS_STAY_VALID: Final = "While this waits, the reviewer's old keys stay valid, even if it would remove them. A change that only removes a key passes at once."
 _NOT_A_PERMISSION_PROBLEM: Final = "This is not a permission problem"
 _REPORT_NAME_ADVICE: Final = "Give this name to the person you work for."
 # People read a machine's denial, in a pipeline's log or in Argo CD's web UI.
@@ -240,11 +242,14 @@ class _PendingDenial:
         if tally.why_extra_approval:
             obstacles.append(tally.why_extra_approval)
         if tally.has_too_few_reviewers:
-            obstacles += [sentences.TOO_FEW_REVIEWERS, _IF_TOO_FEW_REVIEWERS[type(who)]]
-        if isinstance(who, Machine) and self.request.target.kind == REVIEWERS:
+            obstacles.append(sentences.TOO_FEW_REVIEWERS)
+        changes_reviewer = self.request.target.kind == REVIEWERS
+        if changes_reviewer and isinstance(who, Machine):
             obstacles.append(_IF_KEY_IS_LOST)
-        if self.advice.removes_key:
-            obstacles.append(_KEY_STAYS_VALID)
+        elif tally.has_too_few_reviewers:
+            obstacles.append(_IF_TOO_FEW_REVIEWERS[type(who)])
+        if changes_reviewer and self.request.operation == "UPDATE":
+            obstacles.append(_KEYS_STAY_VALID)
         return obstacles
 
     def _build(self, *lines: str) -> AdmissionAnswer:

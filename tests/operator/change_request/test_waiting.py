@@ -14,7 +14,7 @@ from tests.support.replicas import KIRO_USER, build_reviewer_spec, get_change_re
 PIPELINE = build_user_info("system:serviceaccount:flux-system:helm-controller")
 ALICE = build_user_info("alice@example.com")
 BY_HAND = "a reviewer of another team can make this change by hand, with one approval fewer"
-STAYS_VALID = "The key that this change removes stays valid"
+STAYS_VALID = "the reviewer's old keys stay valid, even if it would remove them"
 
 
 def build_key(name):
@@ -94,26 +94,19 @@ def test_denial_and_review_say_why_an_extra_approval_is_needed(story, operator, 
 
 @pytest.mark.usefixtures("team")
 @pytest.mark.parametrize("requester", [PIPELINE, ALICE], ids=["machine", "person"])
-@pytest.mark.parametrize(
-    ("keys", "removes_key"),
-    [
-        ([build_key("bob"), build_key("new")], False),
-        (
-            [{"name": "b", "publicKey": f"{build_key('bob')['publicKey']} x"}, build_key("new")],
-            False,
-        ),
-        ([build_key("new")], True),
-        ([{**build_key("new"), "name": "main"}], True),
-    ],
-    ids=["added", "renamed", "replaced", "replaced under its name"],
-)
-def test_denial_of_a_new_key_says_what_to_do_about_a_lost_one(story, requester, keys, removes_key):
+def test_denial_of_a_new_key_says_what_to_do_about_a_lost_one(story, requester):
+    keys = [build_key("new")]
     answer = story.write(
         "reviewers", "bob", lambda bob: bob["spec"].update(keys=keys), by=requester
     )
-    assert (STAYS_VALID in answer.message) is removes_key
+    assert STAYS_VALID in answer.message
     assert (BY_HAND in answer.message) is (requester is PIPELINE)
     assert "countersign: this would widen who can approve: a key is added" in answer.warnings
+
+    joiner = build_reviewer_spec("dave", teams=["payments"])
+    answer = story.write("reviewers", "dave", joiner, by=requester)
+    assert STAYS_VALID not in answer.message
+    assert (BY_HAND in answer.message) is (requester is PIPELINE)
 
 
 @pytest.mark.usefixtures("team")
