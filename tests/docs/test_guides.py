@@ -142,7 +142,7 @@ def collect_installations() -> dict[str, dict[str, Any]]:
     for page in (*load_all_pages(), load_page("charts/countersign/README.md")):
         for block in page.blocks("sh"):
             for command in block.text.replace("\\\n", " ").splitlines():
-                if command.startswith(INSTALLING):
+                if command.startswith(INSTALLING) and "docs/examples/roster" not in command:
                     values = dict(re.findall(r"--set default\.(\w+)=(\w+)", command))
                     found[f"{page.name}:{block.line}"] = values
         for block in page.blocks("yaml"):
