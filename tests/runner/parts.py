@@ -42,6 +42,7 @@ OWN_CLUSTER = {
         "test_last_resort",
         "test_manifests",
         "test_remove_records",
+        "test_roster",
         "test_team_in_git",
         "test_tutorial",
         "test_undo_pages",
