@@ -146,7 +146,12 @@ def test_deletion_is_shown_as_restorable_only_if_the_operators_status_says_so(
             {"span": "7d", "objects": "a copy of it"},
             f"1 PersistentVolumeClaim. {RESTORABLE}",
         ),
-        (CLAIM, [""], {}, "Permanently lost: its manifest. 1 PersistentVolumeClaim."),
+        (
+            CLAIM,
+            [""],
+            {},
+            "Permanently lost: the PersistentVolumeClaim manifest. 1 PersistentVolumeClaim.",
+        ),
         (NAMESPACE, ["", ""], {}, f"Permanently lost: {EVERYTHING}"),
         (NAMESPACE, ["2Gi", ""], {}, "2 GiB on 1 volume. Permanently lost."),
     ],

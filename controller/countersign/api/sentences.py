@@ -75,9 +75,11 @@ def parse_suspension_ids_from_denials(dry_run_errors: str) -> dict[str, str]:
 # --- Texts in a ChangeRequest's status.message ---
 
 TOO_FEW_REVIEWERS: Final = "Too few reviewers can approve this request, so waiting does not help."
-EXTRA_FOR_MACHINE: Final = "A machine needs one extra approval, since a reviewer may control it."
+EXTRA_FOR_MACHINE: Final = (
+    "A machine, such as a pipeline, needs one extra approval, since a reviewer might control it."
+)
 EXTRA_FOR_UNKNOWN_USERNAME: Final = (
-    "A username that no Reviewer has needs one extra approval, since a reviewer may be using it."
+    "A username that no Reviewer has needs one extra approval, since a reviewer might be using it."
 )
 TARGET_DELETED: Final = "The target was deleted: there is nothing left to approve."
 _FAILED: Final = ", and that failed: "

@@ -68,7 +68,7 @@ _IF_TOO_FEW_REVIEWERS: Final[Mapping[type[Actor], str]] = {
 _IF_KEY_IS_LOST: Final = f"If the team has lost a key or a reviewer, a reviewer of another team can make this change by hand, with one approval fewer ({MANUAL}administration/manage-reviewers.md)."
 # Every waiting update says this, even if it removes no key: server-side apply leaves a key in place
 # that another client has added, although the manifest no longer has it.
-_KEYS_STAY_VALID: Final = "While this waits, the reviewer's old keys stay valid, even if it would remove them. A change that only removes a key passes at once."
+_KEYS_STAY_VALID: Final = "The old keys stay valid while this waits. Remove a lost key first, in a change of its own, which passes at once."
 _NOT_A_PERMISSION_PROBLEM: Final = "This is not a permission problem"
 _REPORT_NAME_ADVICE: Final = "Give this name to the person you work for."
 # People read a machine's denial, in a pipeline's log or in Argo CD's web UI.

@@ -51,7 +51,7 @@ def describe_status(change_request: RequestView, now: datetime) -> Fact:
         return make_titled_fact(
             "Status", change_request.state, format_status_message(change_request)
         )
-    names = f" ({', '.join(change_request.approvers)})" if change_request.approvers else ""
+    names = f" ({', '.join(change_request.approvers)})" if change_request.approved else ""
     left = format_time_left(change_request, now)
     progress = f"Pending, {format_approval_progress(change_request)}{names}, expires in {left}"
     return make_titled_fact("Status", progress, _explain_uncounted_approvals(change_request))

@@ -15,6 +15,7 @@ from countersign.kube.durations import parse_duration
 from countersign.kube.times import format_day
 from countersign.presentation.request_view import RequestView, TargetView
 from countersign.presentation.text import format_count
+from countersign.presentation.titles import format_kind
 
 _PREDICTABLE_GROUPS: Final = frozenset(
     {"", "apps", "batch", "networking.k8s.io", "rbac.authorization.k8s.io", "policy", "autoscaling"}
@@ -24,9 +25,7 @@ _PREDICTABLE_GROUPS: Final = frozenset(
 Other kinds have controllers that may delete anything, also outside the cluster.
 """
 _ALL_OBJECTS: Final = "every object in the namespace"
-_MANIFEST: Final = "its manifest"
 _DISPLAYED: Final = {
-    "the object": _MANIFEST,
     "every object in it": _ALL_OBJECTS,
     "every object in it, with Secrets": f"{_ALL_OBJECTS}, including Secrets",
     "all that Countersign keeps under this name. Nobody can undo it then": (
@@ -187,13 +186,15 @@ def _list_permanently_lost_resources(change_request: RequestView) -> tuple[str, 
     retention, target = change_request.retention, change_request.target
     # the volumes are described separately, so leave them out of this list
     volumes = (retention.volume_count_and_size, f"volume {target.name}")
-    lost = [_DISPLAYED.get(each, each) for each in retention.lost if each not in volumes]
+    manifest = f"the {format_kind(target)} manifest"
+    displayed = {**_DISPLAYED, "the object": manifest}
+    lost = [displayed.get(each, each) for each in retention.lost if each not in volumes]
     if not retention.restorable_items and not retention.lost and change_request.load_balancers:
         lost.append(format_count(change_request.load_balancers, "load balancer"))
     if retention.covers_all_objects:
         pass
     elif not retention.restorable_items:
-        lost.append(_ALL_OBJECTS if target.is_namespace else _MANIFEST)
+        lost.append(_ALL_OBJECTS if target.is_namespace else manifest)
     elif target.is_namespace:
         # Without the history, the operator saved only the namespace's workloads.
         lost += ["all Secrets", "any ServiceAccounts, policies, Jobs and custom resources"]

@@ -14,7 +14,7 @@ from tests.support.replicas import KIRO_USER, build_reviewer_spec, get_change_re
 PIPELINE = build_user_info("system:serviceaccount:flux-system:helm-controller")
 ALICE = build_user_info("alice@example.com")
 BY_HAND = "a reviewer of another team can make this change by hand, with one approval fewer"
-STAYS_VALID = "the reviewer's old keys stay valid, even if it would remove them"
+STAYS_VALID = "The old keys stay valid while this waits."
 
 
 def build_key(name):
@@ -131,10 +131,16 @@ def test_review_says_which_approvals_do_not_count_and_why(story, operator):
 
     def read_status_after(reviewer):
         assert story.sign(request, reviewer).allowed
-        return read_lines(describe_status(read_view(story, operator), story.world.now))[1:]
+        return read_lines(describe_status(read_view(story, operator), story.world.now))
 
-    assert read_status_after("raj") == [f"The approval by raj {why}"]
-    assert read_status_after("bob") == [f"The approval by 1 of these reviewers {why}"]
+    assert read_status_after("raj") == [
+        "Pending, 0 of 2 approvals, expires in 24h",
+        f"The approval by raj {why}",
+    ]
+    assert read_status_after("bob") == [
+        "Pending, 1 of 2 approvals (bob, raj), expires in 24h",
+        f"The approval by 1 of these reviewers {why}",
+    ]
 
 
 def test_metrics_count_pending_requests_and_the_age_of_the_oldest(story, operator):

@@ -389,7 +389,9 @@ def test_review_does_not_call_restorable_what_would_run_again(
     create(story.world, plural, "once")
     approve(story, operator, "once", plural)
     lost, count = read_review(story)
-    assert (lost, count in ("1 Pod.", "1 object.")) == ("Permanently lost: its manifest.", True)
+    kind = f"{plural}.{group}" if group else "Pod"
+    assert lost == f"Permanently lost: the {kind} manifest."
+    assert count == ("1 object." if group else "1 Pod.")
 
 
 # --- what a custom resource stands for ---
