@@ -65,7 +65,7 @@ _IF_TOO_FEW_REVIEWERS: Final[Mapping[type[Actor], str]] = {
     Human: f"Register another reviewer, or ask an administrator to use break-glass ({MANUAL}operations/break-glass.md).",
 }
 # We cannot know that a key is lost, so every such denial says this.
-_IF_KEY_IS_LOST: Final = f"If the team has lost a key or a reviewer, a reviewer of another team can make this change by hand, with one approval fewer ({MANUAL}administration/manage-reviewers.md)."
+_IF_KEY_IS_LOST: Final = f"If the team has lost a key or a reviewer, a reviewer of another team can make this change by hand, with one approval fewer ({MANUAL}administration/manage-reviewers.md#somebody-loses-a-key)."
 # Every waiting update says this, even if it removes no key: server-side apply leaves a key in place
 # that another client has added, although the manifest no longer has it.
 _KEYS_STAY_VALID: Final = "The old keys stay valid while this waits. Remove a lost key first, in a change of its own, which passes at once."
