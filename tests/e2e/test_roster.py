@@ -18,7 +18,7 @@ from tests.controlplane.objects import manifest
 from tests.controlplane.paths import ROOT
 from tests.docs.pages import load_page
 from tests.e2e import _life
-from tests.e2e.test_team_in_git import install_without_a_team, run_as_agent, wait_until_in_force
+from tests.e2e._team import install_without_a_team, run_as_agent, wait_until_in_force
 from tests.support.person import ShellUser
 
 pytestmark = [

@@ -1,48 +1,20 @@
 """Applies docs/examples/team to a new installation, with the manual's commands."""
 
-import json
 import shutil
 
 import pytest
 
-from tests.controlplane import people, waiting
+from tests.controlplane import people
 from tests.controlplane.api import path
-from tests.controlplane.chart import CHART
 from tests.controlplane.paths import ROOT
 from tests.demo.reading import parse_change_request_name
 from tests.docs.pages import load_page
 from tests.e2e import _life
+from tests.e2e._team import install_without_a_team, run_as_agent, wait_until_in_force
 from tests.support.person import ShellUser
 
 EXAMPLE = "docs/examples/team"
 REVIEWERS = ("alice", "bob", "carol", "dave", "erin")
-
-
-def install_without_a_team(cluster, folder):
-    """Removes the harness's agents, and its reviewers' permissions. Alice stays an administrator."""
-    cluster.kubectl("admin", "delete", "namespace", people.AGENTS).check_returncode()
-    for binding in cluster.api.list(path("clusterrolebindings")):
-        name = binding["metadata"]["name"]
-        if name.startswith("harness:") and binding["roleRef"]["name"] != people.ADMIN_ROLE:
-            cluster.remove(path("clusterrolebindings", name))
-    values = _life.get_chart_values(cluster)
-    file = folder / "values.json"
-    file.write_text(json.dumps(values))
-    done = _life.run_helm_on_release(
-        cluster, "alice", "install", CHART, "--create-namespace", "--values", file
-    )
-    assert done.returncode == 0, done.stderr
-    _life.run_processes(cluster, values)
-    wait_until_in_force(cluster, "default")
-
-
-def wait_until_in_force(cluster, environment):
-    url = path("protectedenvironments", environment)
-    waiting.until(
-        lambda: cluster.condition(url, "InForce")["status"] == "True",
-        f"{environment} was to be in force",
-        timeout=60,
-    )
 
 
 def replace_keys(cluster, file):
@@ -51,10 +23,6 @@ def replace_keys(cluster, file):
         key = people.public_key(cluster.paths.ssh / name)
         text = text.replace(f"REPLACE-WITH-THE-KEY-OF-{name.upper()}", key)
     file.write_text(text)
-
-
-def run_as_agent(sponsor, agent, command):
-    return sponsor.run(f"kubectl countersign run {agent} -- kubectl {command}")
 
 
 @pytest.mark.local_only(reason="needs a new installation, whose registration is open")
