@@ -105,6 +105,6 @@ def test_shortfall_names_all_its_conditions():
 def test_only_five_shortfalls_are_described():
     shortfalls = [Shortfall(f"e{number}", 1, (), hardware_keys_only=True) for number in range(64)]
     assert describe_shortfalls(shortfalls)[4:] == [
-        "Environment e4 lacks 1 approval, with a hardware key.",
+        "Environment e4 lacks 1 approval with a hardware key.",
         "More environments are listed in the request's status.shortfalls.",
     ]

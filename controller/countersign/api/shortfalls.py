@@ -66,5 +66,5 @@ def describe_restriction(shortfall: Shortfall) -> str:
     elif shortfall.teams:
         words = f" from any of the teams {teams}"
     if shortfall.hardware_keys_only:
-        words += ", with a hardware key"
+        words += ", with a hardware key" if words else " with a hardware key"
     return words

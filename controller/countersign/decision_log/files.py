@@ -93,9 +93,7 @@ def open_log_as_text(stream: io.BufferedReader, name: str) -> io.TextIOWrapper:
     """
     start = stream.peek(6)[:6]
     if start.startswith(_GZIP_MAGIC):
-        return open_log_as_text(
-            io.BufferedReader(gzip.open(stream)), name
-        )  # The caller closes the text.
+        return open_log_as_text(io.BufferedReader(gzip.open(stream)), name)
     for magic, (module, class_name) in _DECOMPRESSORS.items():
         if start.startswith(magic):
             try:
@@ -104,9 +102,8 @@ def open_log_as_text(stream: io.BufferedReader, name: str) -> io.TextIOWrapper:
                 raise CountersignError(
                     f"{name} is compressed with zstd, which needs Python 3.14. Run zstd -d first."
                 ) from None
-            return open_log_as_text(
-                io.BufferedReader(_DecompressedStream(stream, decompressor)), name
-            )
+            opened = io.BufferedReader(_DecompressedStream(stream, decompressor))
+            return open_log_as_text(opened, name)
     return io.TextIOWrapper(stream, _detect_encoding(start), "replace")
 
 

@@ -1,7 +1,8 @@
 """Reports each agent's open bypasses in the status of its AgentIdentity, a metric and Events.
 
 It runs after each change of identities or of their roles and bindings. Other authorizers do not
-announce changes, so it also asks them about a few agents each minute. See docs/security/check-for-bypasses.md.
+announce changes, so it also asks them about a few agents each minute.
+See docs/security/check-for-bypasses.md.
 
 The status has the condition `Held`. It is True if the agent cannot bypass Countersign directly.
 """
