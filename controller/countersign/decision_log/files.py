@@ -102,8 +102,8 @@ def open_log_as_text(stream: io.BufferedReader, name: str) -> io.TextIOWrapper:
                 raise CountersignError(
                     f"{name} is compressed with zstd, which needs Python 3.14. Run zstd -d first."
                 ) from None
-            opened = io.BufferedReader(_DecompressedStream(stream, decompressor))
-            return open_log_as_text(opened, name)
+            decompressed = _DecompressedStream(stream, decompressor)
+            return open_log_as_text(io.BufferedReader(decompressed), name)
     return io.TextIOWrapper(stream, _detect_encoding(start), "replace")
 
 
