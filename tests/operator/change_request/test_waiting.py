@@ -55,7 +55,7 @@ def team(story):
     ],
     ids=["agent", "machine", "person"],
 )
-def test_everybody_is_told_once_too_few_reviewers_can_approve(
+def test_denial_and_review_report_that_too_few_reviewers_can_approve(
     story, operator, requester, advice, flaw
 ):
     assert sentences.TOO_FEW_REVIEWERS not in story.delete(by=requester).message
