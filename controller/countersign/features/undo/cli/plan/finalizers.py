@@ -14,8 +14,9 @@ The user may have selected only a part of the accident. To find all its deletion
 those of the plan, and adds what the same users deleted in the same minutes, with its cascades.
 """
 
+import re
 from collections import defaultdict
-from collections.abc import Mapping, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from datetime import datetime, timedelta
 from types import MappingProxyType
 from typing import Final, NamedTuple
@@ -124,7 +125,7 @@ def _find_dangers_of_secrets(
     in_accident = reader.list_behind_deletions(deletions.accident)
     naming: defaultdict[ObjectLocation, list[HeldObject]] = defaultdict(list)
     for held, document in _read_held_objects(context, in_accident, deletions).items():
-        for name in _list_named_secrets(document):
+        for name in set(_list_possible_names(document)):
             naming[ObjectLocation("", "v1", "secrets", held.place.namespace, name)].append(held)
     return {place: _build_danger(naming[place]) for place in naming if place in secrets}
 
@@ -149,19 +150,20 @@ def _read_held_objects(
     return documents
 
 
-def _list_named_secrets(document: JsonObject) -> set[str]:
-    """Returns the strings in the fields whose paths contain "secret", in upper or lower case."""
-    names = set()
-    waiting: list[tuple[str, object]] = [("", document)]
+def _list_possible_names(document: JsonObject) -> Iterator[str]:
+    """Yields each word in the object's strings, such as `shop` and `login` for `shop/login`.
+
+    Any of them may name a Secret, since operators also do that in annotations, or beside a `kind`.
+    """
+    waiting: list[object] = [document]
     while waiting:
-        path, value = waiting.pop()
+        value = waiting.pop()
         if isinstance(value, Mapping):
-            waiting += [(f"{path}.{key}", member) for key, member in value.items()]
+            waiting += value.values()
         elif isinstance(value, list):
-            waiting += [(path, item) for item in value]
-        elif isinstance(value, str) and "secret" in path.lower():
-            names.add(value)
-    return names
+            waiting += value
+        elif isinstance(value, str):
+            yield from re.findall(r"[\w.-]+", value)
 
 
 def _find_dangers(
