@@ -1,6 +1,8 @@
 """The messages that users see when kubectl fails. The sample outputs come from kubectl 1.36."""
 
+import os
 import tempfile
+from contextlib import suppress
 
 import pytest
 
@@ -80,6 +82,26 @@ def test_manifest_goes_into_a_file_without_a_name_if_the_login_needs_the_termina
     assert Kubectl().send_raw_request("replace", "/api/v1/namespaces/a/secrets/b", secret) == secret
     Kubectl().try_creation(secret)
     assert kubectl_needs_terminal() == ["called"] * 6
+
+
+@pytest.mark.parametrize("status", [0, 1])
+def test_program_that_inherits_the_file_cannot_read_it_after_kubectl_has_ended(
+    tmp_path, monkeypatch, status
+):
+    """The subshell stands for a browser that the login starts. It reads when the test lets it."""
+    go, read = tmp_path / "go", tmp_path / "read"
+    os.mkfifo(go)
+    os.mkfifo(read)
+    script = f"""
+        while [ "$1" != -f ]; do shift; done
+        [ "$2" != - ] || {{ echo "error: cannot support interactive mode" >&2; exit 1; }}
+        (cat {go}; cat "$2" > {read}) > /dev/null 2>&1 &
+        echo {{}}; exit {status}"""
+    install_kubectl_script(tmp_path, monkeypatch, script)
+    with suppress(KubectlError):
+        Kubectl().send_manifest("create", {"kind": "Secret"})
+    go.write_text("")
+    assert read.read_text() == ""
 
 
 def test_call_is_not_repeated_with_a_file_if_the_terminal_belongs_to_another_program(

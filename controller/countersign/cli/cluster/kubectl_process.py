@@ -58,7 +58,11 @@ def run_process(
         file.write(document.encode())
         file.seek(0)
         with_file = [f"/dev/fd/{file.fileno()}" if word == "-" else word for word in command]
-        return run(with_file, descriptors=[file.fileno()])
+        try:
+            return run(with_file, descriptors=[file.fileno()])
+        finally:
+            # A program that the login has started, such as a browser, may still have it open.
+            file.truncate(0)
 
 
 def _run_once(
