@@ -20,7 +20,7 @@ from tests.features.undo.cli._deletions import (
     list_rows,
     run_printed,
 )
-from tests.features.undo.cli._history import FORBIDDEN, build
+from tests.features.undo.cli._history import FORBIDDEN, KIRO, build
 from tests.features.undo.cli._retained import HOME, UNDONE
 from tests.features.undo.history._recorded import COLLECTOR
 from tests.support.objects import HOUR, MINUTE
@@ -41,6 +41,53 @@ def run_row(shop, row):
 
 def list_objects(shop):
     return sorted(f"{key[0]}/{key[2]}" for key in shop.objects if key[1] == "shop")
+
+
+# --- who has deleted it ---
+
+
+@pytest.mark.parametrize("is_recorded", [False, True])
+def test_agent_that_only_asked_is_not_named_for_a_persons_deletion(shop, is_recorded):
+    web = create(shop, "web", "Deployment")
+    shop.approve_deletion(web)
+    if is_recorded:
+        delete(shop, web, "erin")
+    else:
+        shop.delete(web, by="")
+    deleter = "erin" if is_recorded else "(not recorded)"
+    assert list_rows(shop) == ["shop/web"]
+    assert f"{deleter} (approved by bob)" in shop.shown
+    shop.undo("shop/web", dry_run=True)
+    assert "kiro" not in shop.shown
+
+
+def test_agent_that_uses_the_approval_of_another_is_named(shop):
+    web = create(shop, "web", "Deployment")
+    shop.approve_deletion(web)
+    shop.delete(web, by="system:serviceaccount:agents:other")
+    assert "agents:other (approved by bob)" in list_deletions(shop)
+    assert shop.undo("shop/web") == 0
+    assert "ago by system:serviceaccount:agents:other" in shop.shown
+
+
+@pytest.mark.parametrize("pause", [MINUTE, 2 * HOUR], ids=["both valid", "the first has lapsed"])
+def test_deletion_with_two_approved_requests_is_one_row_until_it_is_restored(shop, pause):
+    web = create(shop, "web", "Deployment")
+    shop.approve_deletion(web)
+    shop.time += pause
+    shop.approve_deletion(web)
+    shop.delete(web)
+    assert list_rows(shop) == ["shop/web"]
+    assert run_row(shop, "shop/web") == 0
+    assert list_rows(shop) == []
+
+
+def test_namespace_that_was_emptied_twice_has_two_rows_that_name_the_agent(shop):
+    for name in ("first", "second"):
+        shop.approve_deletion(shop.read(SHOP))
+        shop.add_deleted_configmap(name)
+        shop.time += 2 * HOUR
+    assert list_deletions(shop).count(f"{KIRO} (approved by bob)") == 2
 
 
 # --- what an operator deletes because of it ---

@@ -5,6 +5,7 @@ cannot show that: the operator marks it as undone once its volumes are bound aga
 the other objects return. So this module checks which entries `undo` has marked as undone.
 """
 
+from collections import defaultdict
 from collections.abc import Mapping, Sequence
 from itertools import chain
 from typing import NamedTuple
@@ -17,8 +18,13 @@ from countersign.features.undo.cli.read.claims import is_bound
 from countersign.features.undo.cli.read.history import History
 from countersign.features.undo.cli.read.history_reader import HistoryReader
 from countersign.features.undo.cli.read.live import list_retained_volumes
-from countersign.features.undo.cli.read.records import DeletionRecord, FailedRead, RecordedVolume
-from countersign.features.undo.cli.report.deletions import Unknown
+from countersign.features.undo.cli.read.records import (
+    DeletionRecord,
+    FailedRead,
+    RecordedVolume,
+    RecordKind,
+)
+from countersign.features.undo.cli.report.deletions import Unknown, name_deleter
 from countersign.features.undo.cli.select.deletions import list_entries_of_record
 from countersign.features.undo.history.entry import HistoryEntry
 from countersign.features.undo.history.kinds import is_custom_resource_group
@@ -38,6 +44,7 @@ class OpenRecord(NamedTuple):
     record: DeletionRecord
     target: HistoryEntry | None
     """The deletion of the record's target, if the history has it."""
+    deleter: str
     deletions: Sequence[HistoryEntry]
     """The entries of all deletions that the row covers."""
     volumes: Sequence[RecordedVolume]
@@ -90,7 +97,7 @@ def list_open_records(
     copies = {entry: [entry] for entry in chain.from_iterable(unmarked.values())}
     unrestored = set(select_unrestored(reader, search.history, copies))
     open_records = []
-    for listed in candidates:
+    for listed in _drop_repeats(candidates):
         if listed.record.name not in unmarked:  # No undo has begun, or a disk may be left.
             open_records.append(listed)
         elif any(entry in unrestored for entry in unmarked[listed.record.name]):
@@ -107,6 +114,7 @@ def _build_open_record(
     entries = [] if search.history.denial else list_entries_of_record(search.history, record)
     attempts = [entry for entry in entries if entry.uid == record.target_uid]
     target = max(attempts, key=lambda entry: entry.at, default=None)
+    last_attempt = search.cascades.deletions.get(record.target_uid)  # It may be a person's.
     effects = [entry for entry in search.cascades.expand(entries) if entry.always]
     if record.volumes and volumes.error:
         failure = failure or FailedRead("its volumes", volumes.error)
@@ -119,11 +127,33 @@ def _build_open_record(
     return OpenRecord(
         record=record,
         target=target,
+        deleter=name_deleter(record, [*entries, last_attempt] if last_attempt else entries),
         deletions=[*entries, *effects],
         volumes=shown,
         is_partly_restored=False,
         unknown=unknown,
     )
+
+
+def _drop_repeats(records: Sequence[OpenRecord]) -> list[OpenRecord]:
+    """Leaves one record for a deletion that several change requests have approved.
+
+    That is the deleter's own, or else the newest. Another record of the same target stays only if
+    it has other objects or volumes, as when a namespace was emptied twice.
+    """
+    shown_by_target: defaultdict[str, set[str]] = defaultdict(set)
+    repeats = set()
+    approved = [listed for listed in records if listed.record.kind is RecordKind.APPROVED]
+    for listed in sorted(approved, key=lambda listed: listed.record.requester != listed.deleter):
+        record = listed.record
+        shown = shown_by_target[record.target_uid]
+        uids = {record.target_uid}
+        uids.update(entry.uid for entry in listed.deletions)
+        uids.update(volume.uid for volume in record.volumes)
+        if uids <= shown:
+            repeats.add(record.name)
+        shown |= uids
+    return [listed for listed in records if listed.record.name not in repeats]
 
 
 def _has_undo_begun(history: History, record: DeletionRecord, target: HistoryEntry | None) -> bool:

@@ -45,6 +45,7 @@ from countersign.features.undo.cli.read.coverage import mention_gaps
 from countersign.features.undo.cli.read.history import History, build_scope
 from countersign.features.undo.cli.read.history_filter import HistoryFilter
 from countersign.features.undo.cli.read.history_reader import HistoryReader, TolerantHistoryReader
+from countersign.features.undo.cli.read.history_store import HISTORY_OFF
 from countersign.features.undo.cli.read.presence import is_server_error
 from countersign.features.undo.cli.read.records import (
     DeletionRecord,
@@ -70,7 +71,6 @@ from countersign.features.undo.cli.select.names import (
 from countersign.features.undo.history.cascades import LONGEST_PRUNE
 from countersign.features.undo.history.entry import DELETE, HistoryEntry, ObjectLocation
 from countersign.features.undo.history.kinds import CLAIMS, DEFINITIONS
-from countersign.features.undo.volumes.record import UNKNOWN_REQUESTER
 from countersign.kube.document import JsonObject
 from countersign.kube.times import render_time
 from countersign.kube.words import format_truncated_list
@@ -122,6 +122,8 @@ def print_restorable_deletions(
     rows = [_build_accident_row(reader, facts, history, accident) for accident in accidents]
     rows = _add_records(facts, history, rows, open_records, volumes.by_name)
     print_deletion_list(terminal, add_states(reader, history, rows), now, has_more=has_more)
+    if reader.store.is_turned_off:
+        terminal.print_line(style_yellow(HISTORY_OFF))
     for warning in mention_gaps(context, HistoryFilter()):
         terminal.print_line(style_yellow(warning))
 
@@ -310,8 +312,7 @@ def _build_record_rows(
             arguments = record.name
         used_arguments.add(arguments)
         deleted_at = find_deletion_time(record, listed.deletions, volumes)
-        users = ["" if record.requester == UNKNOWN_REQUESTER else record.requester]
-        users += [root.username for root in listed.reactions]
+        users = [listed.deleter, *(root.username for root in listed.reactions)]
         rows.append(
             DeletionRow(
                 at=deleted_at or record.approved,

@@ -16,6 +16,10 @@ NO_HISTORY: Final = (
     "If it was uninstalled, install it again in the same namespace: "
     "undo then reaches the remaining copies."
 )
+HISTORY_OFF: Final = (
+    "The history is turned off, so new changes are not recorded and cannot be undone. "
+    "To turn it on, set the Helm value history.enabled=true."
+)
 
 
 class HistoryStore(NamedTuple):
@@ -31,6 +35,10 @@ class HistoryStore(NamedTuple):
     """The Helm value `exemptFinalizers`."""
     keeps_coverage: bool = False
     """Whether the installed release keeps evidence of recording (history/coverage.py)."""
+
+    @property
+    def is_turned_off(self) -> bool:
+        return self.is_installed and not self.is_on
 
     @property
     def namespace(self) -> str:

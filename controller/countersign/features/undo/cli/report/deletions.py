@@ -12,14 +12,16 @@ from countersign.api.quantity import parse_quantity_bytes
 from countersign.cli.console.printed_commands import format_command
 from countersign.cli.console.terminal import Terminal
 from countersign.features.undo.cli.read.claims import get_release_time
-from countersign.features.undo.cli.read.records import DeletionRecord, RecordedVolume
-from countersign.features.undo.history.entry import HistoryEntry, ObjectLocation
+from countersign.features.undo.cli.read.records import DeletionRecord, RecordedVolume, RecordKind
+from countersign.features.undo.history.entry import DELETE, HistoryEntry, ObjectLocation
+from countersign.features.undo.volumes.record import UNKNOWN_REQUESTER
 from countersign.kube.document import JsonObject
 from countersign.kube.words import format_truncated_list
 from countersign.presentation.change_requests import format_short_duration
 from countersign.presentation.recoverability import format_size
 from countersign.presentation.text import format_count
 
+NOT_RECORDED: Final = "(not recorded)"
 _MAX_USERS: Final = 2
 
 
@@ -83,7 +85,7 @@ def print_deletion_list(
 
 
 def _describe_users(row: DeletionRow) -> str:
-    users = format_truncated_list([user or "(not recorded)" for user in row.users], _MAX_USERS)
+    users = format_truncated_list([user or NOT_RECORDED for user in row.users], _MAX_USERS)
     if row.approvers:
         return f"{users} (approved by {', '.join(row.approvers)})"
     return users
@@ -113,6 +115,20 @@ def describe_approvers(record: DeletionRecord) -> str:
     if record.signers:
         return ", ".join(record.signers)
     return "no approval was needed"
+
+
+def name_deleter(record: DeletionRecord, entries: Iterable[HistoryEntry]) -> str:
+    """Returns who carried out the record's deletion, or else NOT_RECORDED.
+
+    The requester of an approval may only have asked, so there the history's `entries` decide. If a
+    namespace was only emptied, its objects' entries do.
+    """
+    if record.kind is not RecordKind.APPROVED:
+        return NOT_RECORDED if record.requester == UNKNOWN_REQUESTER else record.requester
+    deletions = [entry for entry in entries if entry.operation == DELETE and entry.author]
+    of_target = [entry for entry in deletions if entry.uid == record.target_uid]
+    candidates = of_target or list(filter(record.includes, deletions))
+    return max(candidates, key=lambda entry: entry.at).username if candidates else NOT_RECORDED
 
 
 def find_deletion_time(

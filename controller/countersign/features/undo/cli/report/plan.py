@@ -22,6 +22,7 @@ from countersign.features.undo.cli.report.deletions import (
     describe_time_since_deletion,
     format_volume_count_and_size,
     format_volume_lines,
+    name_deleter,
 )
 from countersign.features.undo.cli.report.values import describe_values, suggest_diffs
 from countersign.features.undo.cli.select.selection import Selection, SelectionKind
@@ -191,9 +192,9 @@ def _summarize(selection: Selection, plan: Plan, details: PlanDetails) -> Iterat
     """Yields the titled rows that describe the deletion or the disks that the user has named."""
     record = selection.records[0]
     if selection.kind is not SelectionKind.DISKS:
-        entries = (change.entry for change in plan.changes)
+        entries = [change.entry for change in plan.changes]
         age = describe_time_since_deletion(record, entries, details.volumes, details.now)
-        yield "Deleted", [f"{age} by {record.requester}"]
+        yield "Deleted", [f"{age} by {name_deleter(record, entries)}"]
         yield "Approved by", [describe_approvers(record)]
     contents = [step for step in plan.steps if not _find_separate_deleter(step, selection)]
     lines = _list_contents(selection.records, contents)
