@@ -169,6 +169,23 @@ def test_changes_warns_of_evictions_that_concern_the_selection(shop, run):
     }
 
 
+@pytest.mark.parametrize("line", ["undo", "undo -n shop", "undo --by kiro"])
+def test_undo_that_finds_nothing_says_that_the_history_is_off(shop, run, line):
+    assert "turned off" not in run(line)[1]
+    shop.objects["clusterrolebindings", "", STORE]["metadata"]["annotations"] = {}
+    assert "The history is turned off" in run(line)[1]
+
+
+@pytest.mark.parametrize("line", ["undo shop", "undo shop/a shop/b", "changes shop/a"])
+def test_unknown_name_is_not_blamed_while_the_history_is_off(shop, run, line):
+    with pytest.raises(CountersignError, match="Check the name"):
+        run(line)
+    shop.objects["clusterrolebindings", "", STORE]["metadata"]["annotations"] = {}
+    with pytest.raises(CountersignError, match="The history is turned off") as caught:
+        run(line)
+    assert "Check the name" not in str(caught.value)
+
+
 def test_commands_warn_if_the_history_is_off_or_cannot_be_written(shop, run):
     shop.delete(shop.create(build("Secret", "db")))
     assert "turned off" not in run("changes")[1]

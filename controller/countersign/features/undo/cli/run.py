@@ -38,7 +38,11 @@ from countersign.features.undo.cli.read.history_filter import (
     build_unknown_name_error,
 )
 from countersign.features.undo.cli.read.history_reader import HistoryReader
-from countersign.features.undo.cli.read.history_store import HistoryStore, find_history_store
+from countersign.features.undo.cli.read.history_store import (
+    HISTORY_OFF,
+    HistoryStore,
+    find_history_store,
+)
 from countersign.features.undo.cli.read.kinds import ServedKinds
 from countersign.features.undo.cli.read.records import list_deletion_records, read_volumes_of
 from countersign.features.undo.cli.report.findings import (
@@ -155,7 +159,7 @@ def undo_changes(
 def _explain_empty_selection(context: Context, history_filter: HistoryFilter, plan: Plan) -> None:
     """Suggests filters that would match. Raises CountersignError if the user gave a name."""
     if history_filter.names:
-        error = build_unknown_name_error(history_filter.names[0])
+        error = build_unknown_name_error(history_filter.names[0], context.reader.store)
         raise add_possible_reasons(context, history_filter, error)
     advice = None
     if history_filter.by:
@@ -163,6 +167,8 @@ def _explain_empty_selection(context: Context, history_filter: HistoryFilter, pl
     if not advice:
         advice = suggest_matching_filters(context.reader, plan.history, history_filter.namespace)
     context.terminal.print_line(advice)
+    if context.reader.store.is_turned_off:
+        _warn(context.terminal, HISTORY_OFF)
     if history_filter.by and history_filter.since:
         context.terminal.print_line(
             f"To list the recorded deletions with their usernames, run: {format_command('undo')}"

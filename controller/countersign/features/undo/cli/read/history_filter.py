@@ -5,6 +5,7 @@ from datetime import datetime
 from typing import Final, NamedTuple
 
 from countersign.cli.console.printed_commands import format_command
+from countersign.features.undo.cli.read.history_store import HISTORY_OFF, HistoryStore
 from countersign.features.undo.cli.read.object_names import is_printed_name_of
 from countersign.features.undo.history.entry import HistoryEntry, ObjectLocation
 from countersign.features.undo.history.kind_names import may_be_kind_of
@@ -38,10 +39,12 @@ class UnknownNameError(CountersignError):
     """No history entry matches a name that the user gave."""
 
 
-def build_unknown_name_error(name: str) -> UnknownNameError:
+def build_unknown_name_error(name: str, store: HistoryStore) -> UnknownNameError:
+    unknown = f"No recorded change or retained deletion matches {name!a}."
+    if store.is_turned_off:
+        return UnknownNameError(f"{unknown} {HISTORY_OFF}")
     return UnknownNameError(
-        f"No recorded change or retained deletion matches {name!a}. "
-        f"Check the name: `{format_command('undo')}` lists restorable deletions, "
+        f"{unknown} Check the name: `{format_command('undo')}` lists restorable deletions, "
         f"and `{format_command('changes')}` lists recorded changes "
         "(the object versions that Countersign saved for undo). "
         "To select the changes in a namespace, use -n."

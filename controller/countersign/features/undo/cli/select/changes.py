@@ -49,7 +49,7 @@ def match_entries(
     matching = list(filter(history_filter.matches_entry, entries))
     for name in history_filter.names:
         if not any(history_filter.matches_name(name, entry) for entry in matching):
-            raise build_unknown_name_error(name)
+            raise build_unknown_name_error(name, store)
     if not store.namespace:
         raise CountersignError(NO_HISTORY)
     return matching
