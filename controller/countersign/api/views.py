@@ -80,6 +80,7 @@ class EnvironmentView(NamedTuple):
     is_audit: bool
     protect_from: str
     protect: str
+    own_work: str
     match_labels: Mapping[str, str]
     required_approvals: int
     teams: tuple[str, ...]
@@ -128,6 +129,7 @@ def read_environment(document: JsonObject | None) -> EnvironmentView:
         is_audit=get_string(spec, "mode") == "Audit",
         protect_from=get_string(spec, "protectFrom"),
         protect=get_string(spec, "protect"),
+        own_work=get_string(spec, "ownWork"),
         match_labels=get_string_map(spec, "namespaces", "selector", "matchLabels"),
         required_approvals=get_mapping(spec, "approvals").get("required", 1),
         teams=tuple(get_list(spec, "approvals", "teams")),

@@ -2,7 +2,7 @@ import pytest
 
 from countersign.cli.cluster.access import fetch_rbac
 from countersign.cli.commands.doctor.namespaces import (
-    check_agents_watch_their_namespaces,
+    check_agents_list_their_namespaces,
     check_pod_security,
 )
 from countersign.cli.commands.doctor.setup import ClusterObjects, FindingState
@@ -17,12 +17,12 @@ from tests.support.objects import NOW
 ADD = "kubectl countersign add agent kiro"
 
 
-def list_missing_watches(*objects):
+def list_remedies(*objects):
     cluster = FakeKubectl(*objects, build_role("countersign-agent", "delete", "namespaces"))
     identities = [each for each in objects if each["kind"] == "AgentIdentity"]
     namespaces = [{"metadata": {"name": name}} for name in ("shop", "web", "other")]
     read = ClusterObjects("countersign", [], identities, namespaces, [], cluster, NOW)
-    findings = list(check_agents_watch_their_namespaces(read, fetch_rbac(cluster)))
+    findings = list(check_agents_list_their_namespaces(read, fetch_rbac(cluster)))
     assert all(each.state is FindingState.CHECK and not each.bypass for each in findings)
     return [line for each in findings for line in each.details]
 
@@ -37,7 +37,7 @@ def bind_tools(role, namespace=""):
 
 
 @pytest.mark.parametrize(
-    ("watched", "commands"),
+    ("listed", "commands"),
     [
         (["other"], [f"{ADD} -n shop -n web --sponsor alice"]),
         (["shop"], [f"{ADD} -n web --sponsor alice"]),
@@ -45,12 +45,12 @@ def bind_tools(role, namespace=""):
         ([], []),  # A rule without names covers all namespaces.
     ],
 )
-def test_doctor_names_the_command_for_namespaces_that_an_agent_may_not_watch(watched, commands):
+def test_doctor_names_the_command_for_namespaces_that_an_agent_may_not_list(listed, commands):
     objects = build_agent_manifests("kiro", ["alice"], allowed_namespaces=["shop", "web"])
     [role] = [each for each in objects if each["kind"] == "ClusterRole"]
-    role["rules"] = [role["rules"][0] | {"resourceNames": watched}]
+    role["rules"] = [role["rules"][0] | {"resourceNames": listed}]
 
-    assert list_missing_watches(*objects) == commands
+    assert list_remedies(*objects) == commands
 
 
 @pytest.mark.parametrize(
@@ -58,17 +58,18 @@ def test_doctor_names_the_command_for_namespaces_that_an_agent_may_not_watch(wat
     [
         ([("countersign-agent", "shop")], ["agent kagent in shop"]),
         ([("countersign-agent", "")], ["agent kagent in other, shop, web"]),
-        ([("countersign-agent", "shop"), ("watcher", "shop")], ["agent kagent in shop"]),
-        ([("countersign-agent", "shop"), ("watcher", "")], []),
-        ([("watcher", "shop")], []),
+        ([("countersign-agent", "shop"), ("list", "shop")], ["agent kagent in shop"]),
+        ([("countersign-agent", "shop"), ("list", "")], []),
+        ([("countersign-agent", "shop"), ("watch", "")], ["agent kagent in shop"]),
+        ([("list", "shop")], []),
     ],
-    ids=["one namespace", "all", "watch by a RoleBinding", "may watch", "may not delete"],
+    ids=["one", "all", "list by a RoleBinding", "may list", "may only watch", "may not delete"],
 )
-def test_doctor_names_any_agent_that_may_delete_a_namespace_but_not_watch_it(bindings, named):
+def test_doctor_names_any_agent_that_may_delete_a_namespace_but_not_list_it(bindings, named):
     agent = build_existing_account_manifests("kagent", ["alice"], "kagent/tools")
-    watcher = build_role("watcher", "watch", "namespaces")
+    roles = [build_role(verb, verb, "namespaces") for verb in ("list", "watch")]
     bound = [bind_tools(*binding) for binding in bindings]
-    assert list_missing_watches(*agent, watcher, *bound) == named
+    assert list_remedies(*agent, *roles, *bound) == named
 
 
 POD_SECURITY = {

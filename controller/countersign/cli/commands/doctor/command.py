@@ -52,6 +52,7 @@ from countersign.cli.commands.doctor.setup import (
     check_namespace_owners,
     check_operator_running,
     check_own_username,
+    check_own_work,
     check_pods_ready,
     find_environments_without_namespaces,
     warn_of_environments_without_namespaces,
@@ -156,7 +157,7 @@ def collect_findings(
     """
     from countersign.cli.cluster.access import fetch_rbac  # noqa: PLC0415  # Imported lazily, like the next
     from countersign.cli.commands.doctor.namespaces import (  # noqa: PLC0415  # Imported lazily, like the next
-        check_agents_watch_their_namespaces,
+        check_agents_list_their_namespaces,
         check_pod_security,
     )
     from countersign.cli.commands.doctor.people import check_people, doubt_held_user  # noqa: PLC0415  # Imported lazily, like the next
@@ -266,11 +267,12 @@ def collect_findings(
         *warn_of_environments_without_namespaces(
             sorted(empty_environments - {_SYSTEM_ENVIRONMENT})
         ),
+        check_own_work(environments_in_use),
         *check_namespace_owners(objects.namespaces, own_deployments),
         *_check_status_conditions(agents, "agent"),
         *check_people(cluster, objects, rbac, now),
         *check_suspensions(identities),
-        *check_agents_watch_their_namespaces(objects, rbac),
+        *check_agents_list_their_namespaces(objects, rbac),
         *_warn_of_direct_bypasses(agents),
         *_report_absence_of_direct_bypasses(agents),
         *check_agents_access_to_gitops_secrets(agents, objects.service_accounts),

@@ -51,10 +51,13 @@ def check_pod_security(objects: ClusterObjects, rbac: RbacObjects | None) -> Ite
         )
 
 
-def check_agents_watch_their_namespaces(
+def check_agents_list_their_namespaces(
     objects: ClusterObjects, rbac: RbacObjects | None
 ) -> Iterator[Finding]:
-    """Warns of agents that may delete a namespace, but not watch it."""
+    """Warns of agents that may delete a namespace, but not list it.
+
+    kubectl needs that verb to see the deletion finish. Without `watch`, it only prints errors.
+    """
     if rbac is None:
         return
     parsed = rbac.parse()
@@ -62,17 +65,17 @@ def check_agents_watch_their_namespaces(
     lines = []
     for document in objects.identities:
         grants = list_agent_grants(parse_agent_identity(document), parsed)
-        # A RoleBinding cannot allow the watch, which is a cluster-wide request.
+        # A RoleBinding cannot allow the list, which is a cluster-wide request.
         cluster_wide = [grant for grant in grants if not grant.namespace]
-        unwatched = _find_namespaces(grants, "delete", existing)
-        unwatched -= _find_namespaces(cluster_wide, "watch", existing)
-        if unwatched:
-            lines.append(_describe_missing_watch(read_agent(document), grants, sorted(unwatched)))
+        unlisted = _find_namespaces(grants, "delete", existing)
+        unlisted -= _find_namespaces(cluster_wide, "list", existing)
+        if unlisted:
+            lines.append(_describe_missing_list(read_agent(document), grants, sorted(unlisted)))
     if lines:
         yield Finding(
             FindingState.CHECK,
-            "Some agents may delete a namespace but not watch it, so their approved `kubectl delete namespace` never returns:",
-            f"if a line above is a command, run it. Otherwise, give that agent a ClusterRole to watch these namespaces: {MANUAL}agents/shared-agents.md#kubernetes-mcp-server",
+            "Some agents may delete a namespace but not list it, so their approved `kubectl delete namespace` never returns:",
+            f"if a line above is a command, run it. Otherwise, give that agent a ClusterRole to list and watch these namespaces: {MANUAL}agents/shared-agents.md#kubernetes-mcp-server",
             tuple(lines),
         )
 
@@ -86,7 +89,7 @@ def _find_namespaces(grants: Iterable[Grant], verb: str, existing: set[str]) -> 
     return found
 
 
-def _describe_missing_watch(
+def _describe_missing_list(
     agent: AgentView, grants: Iterable[Grant], namespaces: Sequence[str]
 ) -> str:
     """Returns the command that adds the permission, or else names the agent and the namespaces.

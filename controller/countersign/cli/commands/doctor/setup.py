@@ -92,6 +92,18 @@ def check_humans_require_approval(environments: Sequence[JsonObject]) -> Finding
     )
 
 
+def check_own_work(environments: Sequence[JsonObject]) -> Finding:
+    """Says whether own work is on. An upgrade can leave it on, although its values turn it off."""
+    views = map(read_environment, environments)
+    names = [f"{view.name} ({view.own_work})" for view in views if view.own_work]
+    if not names:
+        return Finding(FindingState.OK, "Own work is off in every environment.")
+    return Finding(
+        FindingState.OK,
+        f"Own work is on, so agents need no approval to delete what they have recently created: environment {', '.join(names)}.",
+    )
+
+
 def check_own_username(cluster: KubectlClient) -> Iterator[Finding]:
     """Warns a person whose kubeconfig makes them a machine, as that of k3s and RKE2 does."""
     from countersign.decision.identify import SERVICE_ACCOUNT_PREFIX, is_machine_username  # noqa: PLC0415  # Imported lazily: `--help` does not need the schemas
