@@ -294,14 +294,14 @@ def test_token_renewal_continues_after_the_terminal_is_closed(monkeypatch):
         fake.answers["create", "token", "kiro", "--namespace=agents", "--duration=1h"] = (
             KubectlError("no network")
         )
-        monkeypatch.setattr(terminal, "print_line", Mock(side_effect=BrokenPipeError))
+        monkeypatch.setattr(terminal, "print_lines", Mock(side_effect=BrokenPipeError))
         # `renew` must not raise, and returns the seconds until the next attempt.
         assert renew() > 0
         return 0
 
     monkeypatch.setattr("countersign.cli.running.child_process.run_child_process", run)
     assert run_agent([fake], "kiro", ["true"], terminal=terminal) == 0
-    assert terminal.print_line.called
+    assert terminal.print_lines.called
 
 
 def test_error_for_unknown_agent_shows_the_command_that_creates_it():

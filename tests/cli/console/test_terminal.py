@@ -22,6 +22,13 @@ def test_non_ascii_letters_and_emoji_are_printed_unchanged():
     assert sanitize_for_display("Grüße, 世界 🙂\nZeile") == "Grüße, 世界 🙂\nZeile"
 
 
+def test_line_feed_starts_a_line_only_where_several_lines_are_meant():
+    out = io.StringIO()
+    Terminal(out).print_line("a\nb ", style_bold("c\nd"))
+    Terminal(out).print_lines("e\nf\x07")
+    assert out.getvalue().splitlines() == ["a\ufffdb c\ufffdd", "e", "f\ufffd"]
+
+
 def test_table_columns_fit_their_widest_cell():
     out = io.StringIO()
     Terminal(out).print_table(("NAME", "X"), [("a-long-name", "1"), ("b", style_bold("2"))])

@@ -267,7 +267,7 @@ def replace_reviewer_keys(
             style_yellow("Removes: "), f"{compute_key_fingerprint(key)} {get_string(key, 'name')}"
         )
     if removed:
-        terminal.print_line(
+        terminal.print_lines(
             "Approvals signed with the removed keys are no longer valid.\n"
             "If reviewer registration is closed, other reviewers must approve the new key. Until they do, the old keys remain valid.\n"
             f"If an old key has leaked, remove it now. That requires no approval: kubectl edit {REVIEWERS} {short}"

@@ -209,7 +209,7 @@ def _wait_for_web_confirmation(
         if Outcome.PENDING not in outcomes or clock.monotonic() >= end:
             break
         time.sleep(_POLL_SECONDS)
-    terminal.print_line("\n".join(filter(None, map(format_status_message, requests))))
+    terminal.print_lines("\n".join(filter(None, map(format_status_message, requests))))
     if Outcome.PENDING in outcomes:
         terminal.print_line(
             "The request was not confirmed within two minutes, so nothing was changed. Confirm it in the web UI, then run the denied command again."

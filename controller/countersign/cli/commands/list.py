@@ -136,7 +136,7 @@ def _poll_open_requests(cluster: KubectlClient, terminal: Terminal) -> Sequence[
                 raise
             if last_error != str(error):
                 last_error = str(error)
-                terminal.print_line(style_yellow(f"\nRetrying: {last_error}"))
+                terminal.print_lines(style_yellow(f"\nRetrying: {last_error}"))
 
 
 def _find_current_user_reviewer_name(cluster: KubectlClient) -> str:

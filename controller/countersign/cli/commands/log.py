@@ -40,7 +40,6 @@ from countersign.decision_log.filters import RecordFilter
 from countersign.decision_log.reader import SeenRecords, format_record, read_records
 from countersign.kube.clock import SystemClock
 from countersign.kube.document import render_canonical_json
-from countersign.presentation.printable import sanitize_line
 
 _SHOW_EXAMPLES: Final = """\
   {program} log show --stored --since 24h             the last day
@@ -97,7 +96,7 @@ class _RecordPrinter:
         for record in read_records(log_lines, since, on_unreadable=warn_of_unreadable_lines):
             if not self._filter.matches(record) or not self._seen.add(record):
                 continue
-            terminal.print_line(sanitize_line(self._render(record)))
+            terminal.print_line(self._render(record))
             self.has_printed = True
             self.has_printed_attempt |= "attempted" in record
 

@@ -34,7 +34,6 @@ from countersign.decision_log.proofs.audit import VoteAudit
 from countersign.decision_log.reader import format_record_time
 from countersign.kube.document import JsonObject, render_canonical_json
 from countersign.kube.errors import CountersignError
-from countersign.presentation.printable import sanitize_line
 from countersign.presentation.request_view import TargetView
 from countersign.presentation.titles import format_kind
 
@@ -80,7 +79,7 @@ def deletions_command(arguments: Sequence[str]) -> int:
         total = _describe_file_total(deletions, log.votes, spans, chosen)
     notes = Terminal(sys.stderr if options.output else sys.stdout)
     for line in (*total, *_describe_omissions(collector), ""):
-        notes.print_line(sanitize_line(line))
+        notes.print_line(line)
     return print_verification(log, notes)
 
 
@@ -219,7 +218,7 @@ def _describe_omissions(collector: DeletionCollector) -> Iterator[str]:
             f"Not listed: {pluralize(repeated, 'deletion')} of an object that was already terminating. "
             "Such a request can still change what is deleted with the object."
         )
-    yield f"This lists only protected kinds. For others, such as ConfigMaps, run: {get_program_name()} changes"
+    yield f"This lists only protected kinds. Others, such as ConfigMaps, are recorded only if the history is on: {get_program_name()} changes"
     lines = []
     for change in collector.list_protection_changes():
         verb = "removed" if change.operation == "DELETE" else "changed"

@@ -166,5 +166,5 @@ def pluralize(number: int, word: str) -> str:
 
 def print_and_return_status(status: int, message: str) -> int:
     """Writes to stderr, and returns the exit status."""
-    Terminal(sys.stderr).print_line(message)
+    Terminal(sys.stderr).print_lines(message)
     return status

@@ -48,7 +48,6 @@ from countersign.decision_log.witness_formats import extract_witnesses
 from countersign.decision_log.witnesses import Witness, find_witnesses_contradicting_log
 from countersign.kube.clock import SystemClock
 from countersign.kube.errors import CountersignError
-from countersign.presentation.printable import sanitize_line
 
 _MAX_ERRORS_SHOWN: Final = 20
 _COMPARE_WITH_COPY: Final = "Compare the log with another copy, and report it to your security team if you cannot explain the difference."
@@ -126,7 +125,7 @@ def print_verification(log: CheckedLog, terminal: Terminal) -> int:
     invalid_proofs = log.votes.faults
     if not invalid_proofs:  # Otherwise, intact chains only show that the hashes were recomputed.
         for sentence in log.state:
-            terminal.print_line(sanitize_line(sentence))
+            terminal.print_line(sentence)
     print_votes(log.votes, terminal)
     _print_errors(log.errors)
     _print_errors(invalid_proofs)
@@ -246,6 +245,6 @@ def _chain_contains_witness(chain: HashChain | None, witness: Witness) -> bool:
 
 def _print_errors(messages: Sequence[str]) -> None:
     for sentence in messages[:_MAX_ERRORS_SHOWN]:
-        Terminal(sys.stderr).print_line(sanitize_line(sentence))
+        Terminal(sys.stderr).print_line(sentence)
     if len(messages) > _MAX_ERRORS_SHOWN:
         Terminal(sys.stderr).print_line(f"{len(messages) - _MAX_ERRORS_SHOWN} more are not shown.")

@@ -7,7 +7,6 @@ from typing import Final
 
 from countersign.cli.console.terminal import Terminal
 from countersign.decision_log.proofs.audit import VoteAudit, VoteCollector
-from countersign.presentation.printable import sanitize_line
 
 _MAX_UNPROVEN_SHOWN: Final = 20
 """The votes that allowed a deletion do not count towards this limit."""
@@ -23,7 +22,7 @@ def audit_votes(votes: VoteCollector) -> VoteAudit:
 
 def print_votes(audit: VoteAudit, terminal: Terminal) -> None:
     for line in (*_describe_signed_votes(audit), *_describe_unproven_votes(audit)):
-        terminal.print_line(sanitize_line(line))
+        terminal.print_line(line)
 
 
 def _describe_signed_votes(audit: VoteAudit) -> Iterator[str]:

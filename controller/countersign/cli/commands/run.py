@@ -154,7 +154,7 @@ def kubeconfig_command(arguments: Sequence[str]) -> int:
     made, ends = build_token_kubeconfig(
         build_kubectl(options), options.agent, options.duration, options.namespace or ""
     )
-    Terminal().print_line(json.dumps(made, indent=2))
+    Terminal().print_lines(json.dumps(made, indent=2))
     Terminal(sys.stderr).print_line(f"The token expires at {format_stored_time(ends)}.")
     return 0
 
@@ -228,7 +228,7 @@ def run_agent(
                         late.add(token.expires_at)
                         # The terminal may have been closed while the agent keeps running.
                         with suppress(OSError):
-                            terminal.print_line(
+                            terminal.print_lines(
                                 f"The token of {agent} could not be renewed, and expires at {format_stored_time(token.expires_at)}. The renewal is retried automatically; if your own session has expired, log in again. Error: {error}"
                             )
             return own.get_seconds_until_renewal(SystemClock().now())

@@ -76,7 +76,7 @@ def show_change_requests(
         print_request(
             request, terminal, now, [each.state for each in others if each.name != request.name]
         )
-        terminal.print_line(f"\n{request.statement}")
+        terminal.print_lines(f"\n{request.statement}")
         return 0
 
     with cluster.share_slow_login():

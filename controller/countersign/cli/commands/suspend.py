@@ -322,7 +322,7 @@ def _print_suspended_agents(
         terminal.print_line(
             f"Already suspended: {format_truncated_list(names, _MAX_NAMES_LISTED)}, {describe_suspension(each)}."
         )
-    terminal.print_line(
+    terminal.print_lines(
         "The API server denies writes, exec, attach and port-forward (verified by a dry run). Reading still works.\n"
         f"Sessions that are already open continue, and so do running pods and Jobs: {MANUAL}operations/suspend-an-agent.md#limits"
     )
@@ -350,7 +350,7 @@ def _print_unproven_agents(
         by_cause.setdefault(cause, []).append(name)
     for cause, affected in by_cause.items():
         listed = format_truncated_list(affected, _MAX_NAMES_LISTED)
-        terminal.print_line(style_red(f"NOT IN FORCE: {listed} can still write. "), cause)
+        terminal.print_lines(style_red(f"NOT IN FORCE: {listed} can still write. "), cause)
 
 
 def _print_next_steps(terminal: Terminal, names: Sequence[str]) -> None:

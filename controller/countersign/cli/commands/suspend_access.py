@@ -18,7 +18,6 @@ from countersign.cli.cluster.kubectl import KubectlClient, KubectlError, run_con
 from countersign.cli.console.terminal import Terminal, style_red, style_yellow
 from countersign.kube.document import JsonObject, get_list, get_name, get_string
 from countersign.kube.owner import OWNER_CLUSTER_ROLE, get_operator_namespace
-from countersign.presentation.printable import sanitize_line
 from countersign.rbac.access_review import (
     PATH,
     build_subject_access_review,
@@ -201,14 +200,14 @@ class AgentPermissions:
                 terminal.print_line(
                     f"To stop {name} now, save a copy of its role bindings, then delete them:"
                 )
-                terminal.print_line(
-                    "\n".join(f"  {_format_delete_command(each)}" for each in bindings.own)
-                )
+                for binding in bindings.own:
+                    terminal.print_line(f"  {_format_delete_command(binding)}")
             if bindings.shared:
                 terminal.print_line(
                     f"These role bindings give write access to {name} and to other subjects. Remove only the agent from their subjects:"
                 )
-                terminal.print_line("\n".join(f"  {each}" for each in bindings.shared))
+                for binding in bindings.shared:
+                    terminal.print_line(f"  {binding}")
             if not bindings.own and not bindings.shared:
                 terminal.print_line(
                     f"No role binding gives {name} write access by name. If it gets its permissions from a person or a cloud provider, revoke its credentials."
@@ -221,4 +220,4 @@ def _format_delete_command(binding: Binding) -> str:
     )
     # An agent may have chosen a binding name that looks like a flag.
     dashes = ["--"] if binding.name.startswith("-") else []
-    return shlex.join(["kubectl", "delete", *where, *dashes, sanitize_line(binding.name)])
+    return shlex.join(["kubectl", "delete", *where, *dashes, binding.name])

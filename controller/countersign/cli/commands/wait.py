@@ -204,7 +204,7 @@ def _wait_for_decision(
                     "The change request has passed its expiry time, but Countersign's operator has not updated its status. Ask the platform team to check the operator."
                 )
         if show_progress and message != last_printed:
-            terminal.print_line(message)
+            terminal.print_lines(message)
             last_printed = message
         time.sleep(_POLL_SECONDS)
 

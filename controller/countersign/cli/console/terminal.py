@@ -15,7 +15,7 @@ from typing import NamedTuple, TextIO
 
 from countersign.cli.console.progress import ProgressLine
 from countersign.kube.errors import CountersignError
-from countersign.presentation.printable import sanitize_for_display
+from countersign.presentation.printable import sanitize_for_display, sanitize_line
 
 
 class NoTerminalError(CountersignError):
@@ -107,7 +107,14 @@ class Terminal:
         return True
 
     def print_line(self, *parts: Part) -> None:
-        """Prints the parts and a newline, and flushes, since the program may block afterwards."""
+        """Prints the parts as one line. A line feed in untrusted text cannot start another."""
+        self.print_lines(*map(_replace_line_feeds, parts))
+
+    def print_lines(self, *parts: Part) -> None:
+        """Prints parts that may have line feeds, such as a manifest or an error with its remedy.
+
+        It adds a newline, and flushes, since the program may block afterwards.
+        """
         with self._progress.hide():
             self._out.write("".join(map(self._render_styled_text, parts)) + "\n")
             self._out.flush()
@@ -197,6 +204,11 @@ def _replace_encoding_errors(stream: TextIO) -> TextIO:
 
 def _get_plain_text(text_part: Part) -> str:
     return text_part.text if isinstance(text_part, StyledText) else text_part
+
+
+def _replace_line_feeds(text_part: Part) -> Part:
+    line = sanitize_line(_get_plain_text(text_part))
+    return StyledText(line, text_part.code) if isinstance(text_part, StyledText) else line
 
 
 def _collapse_to_one_line(text_part: Part) -> Part:

@@ -159,7 +159,7 @@ def _check_changes(cluster: KubectlClient, steps: Sequence[_Step]) -> None:
 
 def _show_changes(terminal: Terminal, steps: Sequence[_Step]) -> None:
     if not terminal.is_tty:
-        terminal.print_line(to_yaml([step.change for step in steps if step.change]))
+        terminal.print_lines(to_yaml([step.change for step in steps if step.change]))
     for _, existing, change in steps:
         if change and existing:
             terminal.print_line(

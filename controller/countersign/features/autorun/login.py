@@ -66,7 +66,7 @@ def login_command(arguments: Sequence[str]) -> int:
     )
     if not is_repeated:
         message = f"Authenticated as agent {got.agent}, because this shell was started by {detect_coding_tool(os.environ) or ANY_TOOL}."
-        Terminal(sys.stderr).print_line(
+        Terminal(sys.stderr).print_lines(
             f"No login for {got.agent}. {got.failure}" if got.failure else message,
             f" {AUTORUN_DOCS}",
         )

@@ -106,7 +106,7 @@ def cloud_command(arguments: Sequence[str]) -> int:
                     f"{ANNOTATION_REASON}={options.reason}",
                 )
             except KubectlError as error:
-                terminal.print_line(
+                terminal.print_lines(
                     f"Your reason could not be added to the change request, so tell the reviewers yourself. The request is still open. Error: {error}"
                 )
         return wait_command([*collect_kubectl_flags(options), request_name])
@@ -381,7 +381,7 @@ class CloudTokenRefresher:
                     f"No more tokens are issued for {self.account}. The command keeps running, and its credentials work until the current cloud session expires."
                 )
                 return math.inf
-            self.terminal.print_line(
+            self.terminal.print_lines(
                 f"The token of {self.account} could not be renewed. The command keeps running, and the renewal is retried automatically: {error}"
             )
             return _RETRY_SECONDS

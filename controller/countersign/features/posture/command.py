@@ -116,7 +116,7 @@ def posture_command(arguments: Sequence[str]) -> int:
     elif options.output is None and sys.stdout.isatty():
         _print_bypass_assessments(postures, Terminal())
     else:
-        Terminal().print_line(_format_as_markdown(postures).removesuffix("\n"))
+        Terminal().print_lines(_format_as_markdown(postures).removesuffix("\n"))
     return 0 if has_no_bypass else _EXIT_BYPASS_FOUND
 
 

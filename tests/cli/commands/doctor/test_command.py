@@ -15,6 +15,7 @@ from countersign.cli.cluster.kubectl import Kubectl, KubectlError
 from countersign.cli.commands.doctor import command as doctor
 from countersign.cli.commands.doctor.command import Finding, FindingState, collect_findings
 from countersign.cli.commands.doctor.output import show_findings
+from countersign.cli.commands.doctor.setup import check_own_work
 from countersign.cli.commands.doctor.tokens import LIST_TOKEN_SECRETS
 from countersign.cli.console.terminal import Terminal
 from tests.support.fake_kubectl import FakeKubectl, install_kubectl_script
@@ -148,6 +149,22 @@ def test_doctor_warns_if_an_object_created_in_a_dry_run_lacks_the_agent_label_or
     findings = collect_findings(build_cluster(created={**LABELLED, missing: {}}), NOW)
     assert any("are NOT labelled" in each for each in get_messages(findings, FindingState.CHECK))
     assert not any("are labelled" in each for each in get_messages(findings, FindingState.OK))
+
+
+def test_line_feed_in_a_name_starts_no_line_of_a_finding():
+    name = "x\nFORGED"
+    out = io.StringIO()
+    show_findings([Finding(FindingState.CHECK, name, name, (name,))], Terminal(out))
+    assert out.getvalue().count("FORGED") == 3
+    assert not [line for line in out.getvalue().splitlines() if line.lstrip().startswith("FORGED")]
+
+
+def test_doctor_says_where_own_work_is_on():
+    strict, loose = build_environment("strict"), build_environment(ownWork="1h")
+    assert check_own_work([strict]).message == "Own work is off in every environment."
+    message = check_own_work([strict, loose]).message
+    assert message.startswith("Own work is on")
+    assert message.endswith("environment default (1h).")
 
 
 def test_doctor_reports_all_ok_when_its_dry_run_deletion_is_denied():
@@ -650,7 +667,7 @@ def test_findings_are_grouped_and_marked_with_ticks_and_crosses(encoding, tick, 
     assert out.read().splitlines() == [
         *("Passed", f"{tick} Good.", ""),
         *("Warnings", "! Look: [bypass]", "    one", "  Remedy: do it", ""),
-        *("Failed", f"{cross} Broken.", "  See why.", ""),
+        *("Failed", f"{cross} Broken. See why.", ""),
     ]
 
 

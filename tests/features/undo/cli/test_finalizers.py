@@ -417,7 +417,7 @@ def test_stuck_deletion_is_explained_once_after_ten_seconds(cluster, ledger):
         RUNBOOK,
     ):
         assert cluster.shown.count(words) == 1
-    assert cluster.shown.splitlines()[-3].endswith(RUNBOOK)
+    assert f"{RUNBOOK}. Once those objects are gone, run:" in cluster.shown.splitlines()[-2]
 
 
 def test_stuck_approved_deletion_gets_the_same_answer(cluster, ledger):
@@ -526,7 +526,11 @@ def strand_without_secret(cluster, spec=NAMES_SECRET, namespace="shop", by="argo
         (NAMES_SECRET, "shop", "argo", True),
         ({"secretName": "broker"}, "shop", "argo", True),
         ({"servers": [{"TLSSECRETS": ["other", "broker"]}]}, "shop", "argo", True),
-        ({"cluster": {"name": "broker"}}, "shop", "argo", False),
+        ({"varsFrom": [{"kind": "Secret", "name": "broker"}]}, "shop", "argo", True),
+        ({"login": "shop/broker"}, "shop", "argo", True),
+        ({"logins": "other, broker"}, "shop", "argo", True),
+        ({"config": '{"login":\n"broker"}'}, "shop", "argo", True),
+        ({"broker": "other"}, "shop", "argo", False),
         ({"secretName": "broker-2"}, "shop", "argo", False),
         (NAMES_SECRET, "bank", "argo", False),
         (NAMES_SECRET, "shop", "erin", False),
@@ -541,6 +545,15 @@ def test_secret_stays_deleted_only_if_a_terminating_object_of_the_accident_names
         assert cluster.undo("shop/broker", dry_run=dry_run) == int(is_held)
         assert (RUNBOOK in cluster.shown) == is_held
     assert bool(cluster.read(secret)) != is_held
+
+
+def test_secret_that_a_terminating_object_names_in_an_annotation_stays_deleted(cluster):
+    secret, ledger = strand_without_secret(cluster, spec={})
+    annotations = {"serviceoperator.azure.com/credential-from": "broker"}
+    cluster.objects["ledgers", "shop", ledger["metadata"]["name"]]["metadata"]["annotations"] = (
+        annotations
+    )
+    assert (cluster.undo("shop/broker"), cluster.read(secret)) == (1, {})
 
 
 @pytest.mark.parametrize("finish_deletions", [True, False])

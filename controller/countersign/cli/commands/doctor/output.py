@@ -42,7 +42,7 @@ def show_findings(findings: Sequence[Finding], terminal: Terminal) -> None:
         for finding in members:
             terminal.print_line(
                 group.format_symbol(terminal),
-                " " + finding.message.replace("\n", "\n  "),
+                " " + finding.message.replace("\n", " "),  # It may quote an error of several lines.
                 style_yellow(" [bypass]") if finding.bypass else "",
             )
             for detail in finding.details:

@@ -39,6 +39,7 @@ from countersign.features.undo.cli.read.cascades import name_requester
 from countersign.features.undo.cli.read.history import History
 from countersign.features.undo.cli.read.history_filter import HistoryFilter
 from countersign.features.undo.cli.read.history_reader import ADMINISTRATOR_HINT, HistoryReader
+from countersign.features.undo.cli.read.history_store import HISTORY_OFF
 from countersign.features.undo.cli.read.object_names import ObjectNames, join_printed_names
 from countersign.features.undo.cli.select.advice import suggest_matching_filters
 from countersign.features.undo.cli.select.changes import match_entries
@@ -241,12 +242,7 @@ def _describe_possible_undo(step: UndoStep, names: ObjectNames) -> str:
 
 def _warn_of_history_problems(terminal: Terminal, reader: HistoryReader, history: History) -> None:
     if not reader.store.is_on:
-        terminal.print_line(
-            style_yellow(
-                "The history is turned off, so new changes are not recorded and cannot be undone. "
-                "To turn it on, set the Helm value history.enabled=true."
-            )
-        )
+        terminal.print_line(style_yellow(HISTORY_OFF))
     if write_error := read_history_write_error(reader.cluster):
         terminal.print_line(style_yellow(write_error))
     if invalid_entries := describe_invalid_entries(reader.store, history):
@@ -270,7 +266,7 @@ def _print_table(
     terminal.print_line(
         f"Changes: {len(rows)}. Objects: {len(by_object)}. NAME is each object's latest change."
     )
-    terminal.print_line(
+    terminal.print_lines(
         f"\nTo undo one change: {format_command('undo', 'NAME')}\n"
         "To undo all changes of an agent: "
         f"{format_command('undo', '--by', 'AGENT', '--since', 'TIME')}"

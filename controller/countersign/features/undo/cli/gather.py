@@ -65,8 +65,8 @@ def _wait_for_records(context: Context, selection: Selection) -> Selection:
             if selection.kind is not SelectionKind.CHANGES:
                 if isinstance(error, DeletionStuckError):
                     stuck = explain_stuck_deletion(context, error.held)
-                    advice = advise_on(error.held)
-                    raise CountersignError(f"{stuck.description}\n{advice}") from None
+                    lines = [*stuck.more_lines, advise_on(error.held)]
+                    raise CountersignError("\n".join(lines)) from None
                 raise
             for entry in entries:
                 if record.target_uid in (entry.uid, entry.namespace_uid):

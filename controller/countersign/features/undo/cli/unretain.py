@@ -79,7 +79,7 @@ def unretain_bound_volumes(cluster: KubectlClient, terminal: Terminal, *, yes: b
             if error.is_rbac_denial:
                 raise
             failures += 1
-            terminal.print_line(style_red(f"Not changed: {volume.name}."), f" {error}")
+            terminal.print_lines(style_red(f"Not changed: {volume.name}."), f" {error}")
     terminal.print_line(f"Volumes with their own reclaim policy again: {len(bound) - failures}.")
     if failures:
         terminal.print_line("Fix the errors above, then run the same command again.")

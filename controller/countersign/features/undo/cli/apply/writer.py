@@ -401,7 +401,7 @@ class Writer:
                     f"Restored {step.place.display_name}, but not its field managers. "
                     "If server-side apply reports a conflict, run the same command again."
                 )
-                self._terminal.print_line(style_yellow(warning), f" {error}")
+                self._terminal.print_lines(style_yellow(warning), f" {error}")
 
     def _has_failed_owner(self, step: UndoStep) -> bool:
         return any(place in self.failed for place in self._owners.list_places(step))

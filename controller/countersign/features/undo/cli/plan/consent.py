@@ -39,7 +39,6 @@ from countersign.kube.errors import CountersignError
 from countersign.kube.times import parse_optional_time, parse_time
 from countersign.kube.words import format_truncated_list
 from countersign.presentation.change_requests import format_short_duration
-from countersign.presentation.printable import sanitize_line
 
 _MAX_LISTED: Final = 5
 
@@ -74,9 +73,9 @@ def _ask_about_object(context: Context, step: UndoStep, name: str, harm: str) ->
     """Prints the harm that the step may do, and returns whether the user accepts it."""
     terminal = context.terminal
     place = step.place
-    terminal.print_line(style_yellow(sanitize_line(f"{name} needs your consent, because {harm}.")))
+    terminal.print_line(style_yellow(f"{name} needs your consent, because {harm}."))
     for line in step.question_values:
-        terminal.print_line(f"  {sanitize_line(line)}")
+        terminal.print_line(f"  {line}")
     changes = [change.entry.name for change in step.changes]
     if len(changes) > _MAX_LISTED:
         changes = [name]  # The printed command names the object instead of each of its changes.
@@ -177,7 +176,7 @@ def _show_privileged_steps(context: Context, plan: Plan) -> dict[ObjectLocation,
         for line in describe_privileged_steps(plan, privileged):
             context.terminal.print_line(f"  {line}")
     for warning in (*warnings, *grants.describe_privileged_workloads()):
-        context.terminal.print_line(style_yellow(sanitize_line(warning)))
+        context.terminal.print_line(style_yellow(warning))
     return privileged
 
 

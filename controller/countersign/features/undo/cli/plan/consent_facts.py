@@ -19,7 +19,6 @@ from countersign.features.undo.history.entry import DELETE, HistoryEntry, Object
 from countersign.features.undo.history.validation import MALFORMED_DATA_ERRORS
 from countersign.kube.document import get_uid
 from countersign.kube.words import format_truncated_list
-from countersign.presentation.printable import sanitize_line
 from countersign.rbac import objects
 from countersign.rbac.evaluate import ANY, PolicyRule
 
@@ -48,9 +47,9 @@ def describe_privileged_steps(plan: Plan, reasons: Mapping[ObjectLocation, str])
         if step.place.group == RBAC and step.wanted:
             with suppress(*MALFORMED_DATA_ERRORS):  # The API server rejects a malformed copy.
                 line += f" {_describe_grant(step)}"
-        groups[heading].append(f"  {sanitize_line(line)}")
+        groups[heading].append(f"  {line}")
     for heading, lines in groups.items():
-        yield f"{sanitize_line(heading)}:"
+        yield f"{heading}:"
         yield from sorted(lines)
 
 

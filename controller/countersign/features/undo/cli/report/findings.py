@@ -38,11 +38,21 @@ def print_findings(terminal: Terminal, findings: Sequence[UndoFinding]) -> None:
     for reason, group in _group(not_undone, lambda finding: finding.description).items():
         lines += _describe_steps(reason, group)
     for remedy, adjacent in groupby(others, _get_inline_remedy):
-        descriptions = [finding.description for finding in adjacent]
-        separator = "\n" if len(descriptions) > 1 else " "
-        lines.append(separator.join(filter(None, [*descriptions, remedy])))
+        lines += _describe_warnings(list(adjacent), remedy)
     for line in filter(None, lines):
         terminal.print_line(style_yellow(line))
+
+
+def _describe_warnings(findings: Sequence[UndoFinding], remedy: str) -> Iterator[str]:
+    if len(findings) == 1:
+        [finding] = findings
+        yield f"{finding.description} {remedy}".strip()
+        yield from finding.more_lines
+        return
+    for finding in findings:
+        yield finding.description
+        yield from finding.more_lines
+    yield remedy
 
 
 def _get_inline_remedy(finding: UndoFinding) -> str:

@@ -51,7 +51,7 @@ def describe_older_deletions(name: str, older: Sequence[DeletionRecord]) -> list
     names = ", ".join(f"{record.name} ({format_time(record.approved)})" for record in older)
     return [
         f"{len(older) + 1} deletions of {name} are retained, and the newest is selected. "
-        f"To select an older one, use its name instead: {names}\n"
+        f"To select an older one, use its name instead: {names}"
     ]
 
 

@@ -60,7 +60,7 @@ def find_other_deletions(
     if plan.blockers.held:
         return  # Other commands would meet the same stuck deletion, so the next run offers them.
     if selection.advice:
-        yield _build_hint(subject="", description="", remedy=selection.advice)
+        yield UndoFinding(FindingReason.ALSO_MEANT, more_lines=tuple(selection.advice.splitlines()))
     others = _select_absent(context, plan, _list_deleted_nearby(context, plan))
     if selection.kind is SelectionKind.DELETION:
         record = selection.records[0]  # the one deletion that the user has named
@@ -70,8 +70,8 @@ def find_other_deletions(
                 f"The history has more deletions by {record.requester} in this namespace, "
                 f"which are not undone: {names}."
             )
-            remedy = advise_on_namespace(record.target.namespace)
-            yield _build_hint(names, description, remedy)
+            advice = tuple(advise_on_namespace(record.target.namespace).splitlines())
+            yield UndoFinding(FindingReason.ALSO_MEANT, names, description, more_lines=advice)
             others = [entry for entry in others if entry.username != record.requester]
     by_namespace: defaultdict[str, list[HistoryEntry]] = defaultdict(list)
     for entry in others:

@@ -32,7 +32,7 @@ def find_stale_pods(cluster: KubectlClient, results: Sequence[StepResult]) -> li
     workloads = _find_workloads_to_restart(cluster, results)
     if not workloads:
         return []
-    lines = ["To restart them, run:"]
+    lines = []
     for place in workloads:
         kind = place.resource.removesuffix("s")
         words = ("-n", place.namespace, "rollout", "restart", f"{kind}/{place.name}")
@@ -41,7 +41,8 @@ def find_stale_pods(cluster: KubectlClient, results: Sequence[StepResult]) -> li
         subject=", ".join(place.display_name for place in workloads),
         reason=FindingReason.STALE_PODS,
         description="Running pods may not have the values of the restored ConfigMaps and Secrets.",
-        remedy="\n".join(lines),
+        remedy="To restart them, run:",
+        more_lines=tuple(lines),
     )
     return [finding]
 

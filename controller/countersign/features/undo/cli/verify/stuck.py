@@ -47,7 +47,7 @@ def explain_stuck_deletion(context: Context, held: Sequence[HeldObject]) -> Undo
     if terminating:
         lines.append("Still terminating, because finalizers hold them:")
         lines += _format_rows(_describe_copies(context, terminating))
-        remedy = f"{advise_on(held)}\nOnce those objects are gone, run:"
+        remedy = f"{advise_on(held)}. Once those objects are gone, run:"
     if doomed:
         doomed_namespaces = sorted({blocker.place.namespace for blocker in doomed})
         documents = get_existing_objects(context.cluster, "namespaces", doomed_namespaces)
@@ -62,7 +62,7 @@ def explain_stuck_deletion(context: Context, held: Sequence[HeldObject]) -> Undo
     lines += _format_rows(_describe_volumes(context.cluster, namespaces))
     return UndoFinding(
         reason=FindingReason.STUCK,
-        description="\n".join(lines),
+        more_lines=tuple(lines),
         remedy=remedy,
         is_failure=True,
         rerun=Rerun.SAME,

@@ -77,6 +77,8 @@ class UndoFinding(NamedTuple):
     """The names of the objects concerned, or "" if the finding concerns the whole run."""
     description: str = ""
     remedy: str = ""
+    more_lines: tuple[str, ...] = ()
+    """The lines below the description, such as a list of objects or commands."""
     is_failure: bool = False
     """Whether the finding makes the exit status 1."""
     is_uncertain: bool = False
