@@ -10,16 +10,17 @@ from tests.controlplane.api import path
 from tests.controlplane.chart import NAMESPACE, RELEASE
 from tests.controlplane.objects import ADMIN, DEFAULT, TEAM, claim, environment, unique_name
 from tests.controlplane.people import service_account
+from tests.support.person import ShellUser
 
 
-def upgrade_default_environment(cluster, **default):
-    """Upgrades our chart with these values for the environment `default`, and returns its new spec."""
+def upgrade_chart(cluster, **default):
+    """Upgrades our chart with these values for the environment `default`, and returns the notes."""
     values = chart.merge_values(chart.load_installed_values(cluster.paths), {"default": default})
     done = cluster.helm(
         "alice", "upgrade", RELEASE, chart.CHART, "--namespace", NAMESPACE, values=values
     )
     assert done.returncode == 0, done.stderr
-    return cluster.api.get(DEFAULT)["spec"]
+    return done.stdout
 
 
 @pytest.mark.nightly(reason="five upgrades of the chart")
@@ -33,8 +34,30 @@ def test_helm_upgrade_applies_values_but_never_reopens_unapproved_reviewer_regis
         ({"ownWork": ""}, None),
         ({}, "24h"),
     ):
-        spec = upgrade_default_environment(cluster, **default)
+        upgrade_chart(cluster, **default)
+        spec = cluster.api.get(DEFAULT)["spec"]
         assert (spec["registration"], spec.get("ownWork")) == ("Closed", own_work), default
+
+
+@pytest.mark.nightly(reason="four upgrades of the chart")
+def test_notes_print_the_command_that_removes_what_another_tool_has_set(cluster, tmp_path):
+    """A server-side apply keeps a field that the chart omits, if another manager owns it."""
+    assert "another tool" not in upgrade_chart(cluster, ownWork="")
+    # Only the last of these fields is as the values say.
+    fields = {"ownWork": "1h", "protect": "Data", "recordDeletions": "OnApproval"}
+    try:
+        cluster.api.patch(DEFAULT, {"spec": fields})
+        notes = upgrade_chart(cluster, ownWork="")
+        assert "another tool has set ownWork, protect in the ProtectedEnvironment default" in notes
+        assert cluster.api.get(DEFAULT)["spec"]["ownWork"] == "1h"
+
+        [command] = [line for line in notes.splitlines() if "kubectl patch" in line]
+        assert ShellUser.at(cluster.paths, "admin", tmp_path).run(command).code == 0
+        assert cluster.api.get(DEFAULT)["spec"].keys().isdisjoint({"ownWork", "protect"})
+        assert "another tool" not in upgrade_chart(cluster, ownWork="")
+    finally:
+        cluster.api.patch(DEFAULT, {"spec": dict.fromkeys(fields)})
+        upgrade_chart(cluster)
 
 
 def test_denied_helm_uninstall_names_the_pending_change_request(cluster, tmp_path):
