@@ -73,8 +73,10 @@ help: ## Prints this list
 ##@ Change the code
 
 # A file's tests are in the deepest folder of tests that matches its path. Those of the chart and of the docs read all of either.
+# The decision core is also tested through the webhook and the operator.
 CHANGED = { git diff --name-only HEAD~1; git ls-files --others --exclude-standard; } | \
-	sed -nE 's,^(controller/countersign|tests)/(.+)/.*,tests/\2,p; s,^(charts|docs)/.*,tests/chart\ntests/docs,p' | \
+	sed -nE 's,^controller/countersign/decision/.*,tests/decision\ntests/webhook\ntests/operator,p; \
+		s,^(controller/countersign|tests)/(.+)/.*,tests/\2,p; s,^(charts|docs)/.*,tests/chart\ntests/docs,p' | \
 	grep -v $(addprefix -e ,$(NOT_UNIT)) | while read -r folder; do \
 		until find "$$folder" -name 'test_*.py' 2>/dev/null | grep -q .; do folder=$${folder%/*}; done; echo "$$folder"; \
 	done | grep -vx tests | sort -u

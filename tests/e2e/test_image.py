@@ -74,8 +74,9 @@ def files(image: str) -> Iterator[list[tarfile.TarInfo]]:
     docker.run("container", "rm", container)
 
 
-def test_image_is_within_the_size_limit(inspected: dict[str, Any]) -> None:
-    assert inspected["Size"] / 1e6 <= MEGABYTES_AT_MOST
+def test_image_is_within_the_size_limit(files: list[tarfile.TarInfo]) -> None:
+    """Docker's own `Size` can count each layer twice: compressed, and unpacked."""
+    assert 0 < sum(file.size for file in files) / 1e6 <= MEGABYTES_AT_MOST
 
 
 def test_image_runs_countersign_as_a_non_root_user(inspected: dict[str, Any]) -> None:
