@@ -5,6 +5,9 @@
 # What you give up:
 # - Agents still delete ConfigMaps and other unprotected kinds without approval, and these are now permanently lost.
 #   That includes the Secrets that they created, and Helm's release Secrets. A value that they overwrite is lost too.
+# - A Secret goes with its owner. An agent can delete an unprotected owner, such as a SealedSecret, without approval.
+# - Unprotected deletions leave no record, not even in the decision log. Only the API server's audit log can name the agent.
+# - The limits on objects end, so agents may write very large ones, such as a RoleBinding with 8,000 subjects.
 # - undo restores nothing, whoever deleted it. Turning it on after an accident is too late.
 # - An agent whose deletion was denied can go on to delete the unprotected objects around its target.
 #
