@@ -56,7 +56,8 @@ def check_agents_list_their_namespaces(
 ) -> Iterator[Finding]:
     """Warns of agents that may delete a namespace, but not list it.
 
-    kubectl needs that verb to see the deletion finish. Without `watch`, it only prints errors.
+    Up to 1.34, kubectl needs that verb to see the deletion finish. Without `watch`, it only prints
+    errors. Later versions need one of the two.
     """
     if rbac is None:
         return
@@ -74,7 +75,7 @@ def check_agents_list_their_namespaces(
     if lines:
         yield Finding(
             FindingState.CHECK,
-            "Some agents may delete a namespace but not list it, so their approved `kubectl delete namespace` never returns:",
+            "Some agents may delete a namespace but not list it, so their approved `kubectl delete namespace` never returns, at least with kubectl 1.34:",
             f"if a line above is a command, run it. Otherwise, give that agent a ClusterRole to list and watch these namespaces: {MANUAL}agents/shared-agents.md#kubernetes-mcp-server",
             tuple(lines),
         )
