@@ -10,7 +10,7 @@ import yaml
 
 from tests.controlplane import kubeconfig, waiting
 from tests.controlplane.api import OURS, Api, path
-from tests.controlplane.objects import find_condition
+from tests.controlplane.objects import CREATED_BY, find_condition, manifest
 
 KIRO = "system:serviceaccount:agents:kiro"
 
@@ -31,6 +31,15 @@ def test_kubectl_shows_the_full_denial_with_self_contained_first_and_last_lines(
 
     The command in its first line works immediately.
     """
+
+    # For a moment after another test's environment for people is gone, namespaces still get their
+    # creator, whom the denial then names.
+    def gets_no_creator():
+        probe = manifest("Namespace", "creator-probe")
+        created = cluster.api.create(path("namespaces"), probe, dryRun="All")
+        return CREATED_BY not in created["metadata"].get("annotations", {})
+
+    waiting.until(gets_no_creator, "people's namespaces were to get no creator")
     namespace = cluster.namespace()
     made = {
         "apiVersion": "v1",
