@@ -2,6 +2,8 @@
 team's chart requires approval only if it weakens protection.
 """
 
+import re
+
 import pytest
 import yaml
 
@@ -48,12 +50,15 @@ def test_notes_print_the_command_that_removes_what_another_tool_has_set(cluster,
     try:
         cluster.api.patch(DEFAULT, {"spec": fields})
         notes = upgrade_chart(cluster, ownWork="")
-        assert "another tool has set ownWork, protect in the ProtectedEnvironment default" in notes
-        assert cluster.api.get(DEFAULT)["spec"]["ownWork"] == "1h"
+        assert re.findall(r"another tool has set (\w+)", notes) == ["ownWork", "protect"]
 
-        [command] = [line for line in notes.splitlines() if "kubectl patch" in line]
-        assert ShellUser.at(cluster.paths, "admin", tmp_path).run(command).code == 0
-        assert cluster.api.get(DEFAULT)["spec"].keys().isdisjoint({"ownWork", "protect"})
+        # Each command removes only its own field, and can be repeated.
+        commands = [line for line in notes.splitlines() if "kubectl patch" in line]
+        admin = ShellUser.at(cluster.paths, "admin", tmp_path)
+        for field, command in zip(("ownWork", "protect"), commands, strict=True):
+            assert cluster.api.get(DEFAULT)["spec"][field] == fields[field]
+            assert [admin.run(command).code, admin.run(command).code] == [0, 0]
+            assert field not in cluster.api.get(DEFAULT)["spec"]
         assert "another tool" not in upgrade_chart(cluster, ownWork="")
     finally:
         cluster.api.patch(DEFAULT, {"spec": dict.fromkeys(fields)})

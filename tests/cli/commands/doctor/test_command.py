@@ -167,6 +167,13 @@ def test_doctor_says_where_own_work_is_on():
     assert message.endswith("environment default (1h).")
 
 
+def test_own_work_also_counts_in_an_environment_that_has_no_namespace_yet():
+    selector = {"selector": {"matchLabels": {"tier": "preview"}}}
+    previews = build_environment("previews", ownWork="72h", namespaces=selector)
+    passed = get_messages(collect_findings(build_cluster(previews), NOW), FindingState.OK)
+    assert any(message.endswith("environment previews (72h).") for message in passed)
+
+
 def test_doctor_reports_all_ok_when_its_dry_run_deletion_is_denied():
     findings = collect_findings(build_cluster(build_log_collector("/var/log/")), NOW)
     assert {finding.state for finding in findings} == {FindingState.OK}

@@ -267,7 +267,7 @@ def collect_findings(
         *warn_of_environments_without_namespaces(
             sorted(empty_environments - {_SYSTEM_ENVIRONMENT})
         ),
-        check_own_work(environments_in_use),
+        check_own_work(environments),
         *check_namespace_owners(objects.namespaces, own_deployments),
         *_check_status_conditions(agents, "agent"),
         *check_people(cluster, objects, rbac, now),
