@@ -209,21 +209,22 @@ compare-builds: venv ## Checks that two builds of the image give the same bytes 
 
 venv: $(STAMP) ## Installs the locked Python packages into .venv
 
-# requirements-dev.lock has wheels only for these versions.
-HAS_WHEELS := import sys; sys.exit(not (3, 11) <= sys.version_info[:2] <= (3, 14))
+# The tests' cel-expr-python and atheris have no wheels for a newer Python.
+PYTHON_VERSION := $(shell read -r version <.python-version; echo $$version)
+HAS_WHEELS := import sys; sys.exit("%d.%d" % sys.version_info[:2] != "$(PYTHON_VERSION)")
 
-$(STAMP): requirements-dev.lock pyproject.toml
-	@python=$$(for candidate in python3.11 python3.12 python3.13 python3.14 python3 python; do \
+$(STAMP): requirements-dev.lock pyproject.toml .python-version
+	@python=$$(for candidate in python$(PYTHON_VERSION) python3 python; do \
 		"$$candidate" -c 'import ensurepip, venv; $(HAS_WHEELS)' >/dev/null 2>&1 && echo "$$candidate" && break; \
 	done); \
 	if [ -z "$$python" ] && [ ! -x $(PY) ]; then \
-		echo "No Python 3.11 to 3.14 with its venv module is in the PATH, and our dependencies have wheels for no other. Install one: uv python install 3.14, or https://www.python.org/downloads/ (Debian, Ubuntu: apt install python3-venv)." >&2; exit 1; \
+		echo "No Python $(PYTHON_VERSION) with its venv module is in the PATH, and our locked packages are for that version. Install it: uv python install $(PYTHON_VERSION), or https://www.python.org/downloads/" >&2; exit 1; \
 	fi; \
 	[ -x $(PY) ] || { echo "Making $(VENV) with $$python (once, half a minute)"; "$$python" -m venv $(VENV); }
-	@$(PY) -c '$(HAS_WHEELS)' || { echo "$(VENV) needs Python 3.11 to 3.14. Remove that folder, and run make again." >&2; exit 1; }
+	@$(PY) -c '$(HAS_WHEELS)' || { echo "$(VENV) needs Python $(PYTHON_VERSION). Remove that folder, and run make again." >&2; exit 1; }
 	@[ -x $(VENV)/bin/uv ] || sed -n '/^uv==/,/# via/p' requirements-dev.lock | $(PIP) --require-hashes -r /dev/stdin
 	@$(call install,--require-hashes -r requirements-dev.lock) || \
-		{ echo "If a wheel is missing above, as on Alpine or an Intel Mac, use the standard Python of Debian or Ubuntu in a virtual machine." >&2; exit 1; }
+		{ echo "If a wheel is missing above, as on Alpine or an Intel Mac, use Debian or Ubuntu in a virtual machine." >&2; exit 1; }
 	@$(call install,--no-deps -e .)
 	@touch $@
 

@@ -1,7 +1,7 @@
 # Built by deploy/build-image, which brings the dependencies in as a folder: so no network and no pip is needed in here. Of the base only
-# Python and the libraries that it loads go into the image (deploy/image), so any Debian with Python 3.11 can be the base
+# Python and the libraries that it loads go into the image (deploy/image), so any Debian with Python 3.14 can be the base
 # (`--build-arg BASE=…`), and no shell, compiler or package manager is in what runs. Works with and without BuildKit.
-ARG BASE=python:3.11-slim-bookworm
+ARG BASE=python:3.14-slim-bookworm
 
 FROM ${BASE} AS build
 ENV PYTHONDONTWRITEBYTECODE=1

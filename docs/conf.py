@@ -78,7 +78,7 @@ def navigation(page: str, text: str) -> dict[str, dict[str, str]]:
     }
 
 
-def _add_navigation(_: "Sphinx", page: str, source: list[str]) -> None:
+def _add_navigation(_: Sphinx, page: str, source: list[str]) -> None:
     """Sphinx wants it as a directive, which GitHub would show as text."""
     for heading, pages in navigation(page, source[0]).items():
         entries = [f"{words} </{target}>" for target, words in pages.items()]
@@ -87,7 +87,7 @@ def _add_navigation(_: "Sphinx", page: str, source: list[str]) -> None:
         )
 
 
-def _unlisted(_: "Sphinx", env: Any) -> None:
+def _unlisted(_: Sphinx, env: Any) -> None:
     from sphinx.util.logging import getLogger  # noqa: PLC0415  # as above
 
     listed = {root_doc}.union(*env.toctree_includes.values())
@@ -97,7 +97,7 @@ def _unlisted(_: "Sphinx", env: Any) -> None:
         )
 
 
-def _begin(app: "Sphinx", _: Exception | None) -> None:
+def _begin(app: Sphinx, _: Exception | None) -> None:
     """A site begins at index.html."""
     to = f"{root_doc}.html"
     Path(app.outdir, "index.html").write_text(
@@ -112,7 +112,7 @@ def _console() -> Any:
     return type("Console", (BashSessionLexer,), {"_ps1rgx": re.compile(r"^([a-z]+\$ )(.*\n?)")})
 
 
-def setup(app: "Sphinx") -> None:
+def setup(app: Sphinx) -> None:
     app.add_lexer("console", _console())
     app.connect("source-read", _add_navigation)
     app.connect("env-check-consistency", _unlisted)

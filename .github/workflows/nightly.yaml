@@ -32,7 +32,7 @@ jobs:
       - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
         with: {persist-credentials: false}
       - uses: actions/setup-python@5fda3b95a4ea91299a34e894583c3862153e4b97 # v7.0.0
-        with: {python-version: "3.11"}
+        with: {python-version-file: .python-version}
       # What earlier nights found by themselves; the kept corpus lies in the repository.
       - uses: actions/cache@27d5ce7f107fe9357f9df03efb73ab90386fccae # v5.0.5
         with:
@@ -53,20 +53,8 @@ jobs:
       - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
         with: {persist-credentials: false}
       - uses: actions/setup-python@5fda3b95a4ea91299a34e894583c3862153e4b97 # v7.0.0
-        with: {python-version: "3.11"}
+        with: {python-version-file: .python-version}
       - run: make audit
-
-  newest-python:
-    name: make test with Python 3.14, since the plugin runs on its user's Python
-    runs-on: ubuntu-24.04
-    timeout-minutes: 45
-    steps:
-      - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
-        with: {persist-credentials: false, fetch-depth: 0}
-      - uses: actions/setup-python@5fda3b95a4ea91299a34e894583c3862153e4b97 # v7.0.0
-        with: {python-version: "3.14"}
-      - run: python3.14 -m venv .venv # Make would choose the runner's older Python.
-      - run: make test
 
   # What depends on pods, their Service and rollouts, and is run on kind by neither the suite `kind` nor the workflow `kubernetes`.
   on-kind:
@@ -77,7 +65,7 @@ jobs:
       - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
         with: {persist-credentials: false}
       - uses: actions/setup-python@5fda3b95a4ea91299a34e894583c3862153e4b97 # v7.0.0
-        with: {python-version: "3.11"}
+        with: {python-version-file: .python-version}
       - run: make venv
       - name: Download kubectl, helm and kind
         run: .venv/bin/python -m tests.controlplane build --cluster kind

@@ -59,7 +59,7 @@ jobs:
         with: {persist-credentials: false}
       - run: .github/name-owner "$GITHUB_REPOSITORY"
       - uses: actions/setup-python@5fda3b95a4ea91299a34e894583c3862153e4b97 # v7.0.0
-        with: {python-version: "3.11"}
+        with: {python-version-file: .python-version}
       - uses: actions/setup-go@b7ad1dad31e06c5925ef5d2fc7ad053ef454303e # v7.0.0
         with: {go-version: "1.26", cache: false}
       - run: make test-dist
@@ -85,7 +85,7 @@ jobs:
         with: {persist-credentials: false}
       - run: .github/name-owner "$GITHUB_REPOSITORY"
       - uses: actions/setup-python@5fda3b95a4ea91299a34e894583c3862153e4b97 # v7.0.0
-        with: {python-version: "3.11"}
+        with: {python-version-file: .python-version}
       - uses: docker/setup-qemu-action@96fe6ef7f33517b61c61be40b68a1882f3264fb8 # v4.2.0
         with: {platforms: arm64}
       - uses: docker/setup-buildx-action@37fe631027851001ddb9b187196cc803df7f5f0e # v4.3.0
@@ -216,8 +216,8 @@ jobs:
         # Python's images have older libraries than the runners, so that the plugin runs on more systems. .github/krew-manifest names
         # the glibc that they need. For Macs with Intel's processors, cryptography has no wheels.
         include:
-          - {runner: ubuntu-24.04, container: "python:3.11-bookworm"}
-          - {runner: ubuntu-24.04-arm, container: "python:3.11-bookworm"}
+          - {runner: ubuntu-24.04, container: "python:3.14-bookworm"}
+          - {runner: ubuntu-24.04-arm, container: "python:3.14-bookworm"}
           - {runner: macos-15}
           - {runner: windows-2025}
     runs-on: ${{ matrix.runner }}
@@ -230,7 +230,7 @@ jobs:
         with: {persist-credentials: false}
       - uses: actions/setup-python@5fda3b95a4ea91299a34e894583c3862153e4b97 # v7.0.0
         if: "!matrix.container"
-        with: {python-version: "3.11"}
+        with: {python-version-file: .python-version}
       - run: python .github/name-owner "$GITHUB_REPOSITORY"
       - run: .github/bundle-plugin
       - uses: actions/setup-go@b7ad1dad31e06c5925ef5d2fc7ad053ef454303e # v7.0.0

@@ -22,7 +22,7 @@ jobs:
       - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
         with: {persist-credentials: false, fetch-depth: 0} # the upgrade starts from a released commit
       - uses: actions/setup-python@5fda3b95a4ea91299a34e894583c3862153e4b97 # v7.0.0
-        with: {python-version: "3.11"}
+        with: {python-version-file: .python-version}
       - run: make test-all CLUSTER=local
       - name: Logs of the cluster
         if: failure()
@@ -36,7 +36,7 @@ jobs:
       - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
         with: {persist-credentials: false}
       - uses: actions/setup-python@5fda3b95a4ea91299a34e894583c3862153e4b97 # v7.0.0
-        with: {python-version: "3.11"}
+        with: {python-version-file: .python-version}
       - run: make venv
       - name: Download kubectl, helm and kind
         run: .venv/bin/python -m tests.controlplane build --cluster kind

@@ -4,11 +4,9 @@ The Dockerfile's build stage runs `assemble.py STEP CONTEXT OUT` with the base i
 
 The steps `dependencies`, `runtime` and `own` each create the folder of that name in OUT, which
 becomes one layer. The layer that changes with every commit is the smallest, and is built
-separately. This script needs only the standard library and no shell, so any Debian with Python 3.11
+separately. This script needs only the standard library and no shell, so any Debian with Python 3.14
 can be the base image.
 """
-
-from __future__ import annotations
 
 import os
 import shutil

@@ -5,8 +5,6 @@ is compiled in processes of its own that load this module alone, each of which g
 in the same order every time: a fixed number of them, however many processors there are.
 """
 
-from __future__ import annotations
-
 import importlib.util
 import py_compile
 import subprocess

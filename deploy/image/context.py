@@ -4,8 +4,6 @@ Each PATH below ROOT gets its NAME in the archive. deploy/build-image runs this 
 whose options for that differ between Linux and macOS.
 """
 
-from __future__ import annotations
-
 import sys
 import tarfile
 from pathlib import Path

@@ -4,8 +4,6 @@ That is the interpreter, its standard library, and the shared libraries that the
 extensions load. Nothing else is copied: no shell, no compiler, no package manager, no pip.
 """
 
-from __future__ import annotations
-
 import os
 import shutil
 import subprocess

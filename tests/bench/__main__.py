@@ -12,8 +12,6 @@ Whatever is compared is measured turn about in one run, so that a machine that g
 all alike. CPU time is disturbed least.
 """
 
-from __future__ import annotations
-
 import os
 import platform
 import re

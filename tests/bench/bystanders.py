@@ -12,8 +12,6 @@ measured at the client. CPU is the API server's usage per request, minus its idl
 shown separately.
 """
 
-from __future__ import annotations
-
 import os
 import statistics
 import sys

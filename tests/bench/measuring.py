@@ -1,7 +1,5 @@
 """Starts the servers to benchmark, and reads the CPU and memory usage of processes."""
 
-from __future__ import annotations
-
 import subprocess
 import sys
 import time

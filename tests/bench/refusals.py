@@ -7,8 +7,6 @@ more, because it creates a change request. Each first denial targets its own nam
 advance.
 """
 
-from __future__ import annotations
-
 import asyncio
 import base64
 import ssl

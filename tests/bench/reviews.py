@@ -1,7 +1,5 @@
 """The AdmissionReviews that the benchmark posts, in two sizes, as an API server would send them."""
 
-from __future__ import annotations
-
 import json
 from dataclasses import dataclass
 from typing import Any

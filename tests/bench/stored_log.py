@@ -6,8 +6,6 @@ that one until they have filled the share `all` twice. BENCH_LOG_MIB=16 uses the
 size, whose flood takes eight times as long.
 """
 
-from __future__ import annotations
-
 import json
 import os
 import re

@@ -6,8 +6,6 @@ weakens the policies in each possible way, and immediately deletes a namespace. 
 namespace counts, because several admission checks protect it.
 """
 
-from __future__ import annotations
-
 import itertools
 import json
 import os

@@ -4,8 +4,6 @@ with a size from tests/bench/world.py.
 It writes its port into FOLDER. The webhook writes its decision log to stdout, as in a cluster.
 """
 
-from __future__ import annotations
-
 import asyncio
 import logging
 import re

@@ -4,8 +4,6 @@ the real webhook uses.
 
 # ruff: noqa: ARG002 -- the ports' signatures
 
-from __future__ import annotations
-
 from collections.abc import Iterator
 from dataclasses import dataclass
 from datetime import datetime

@@ -20,7 +20,7 @@ class Period:
     start: float
     end: float
 
-    def overlaps(self, other: "Period") -> bool:
+    def overlaps(self, other: Period) -> bool:
         return self.start <= other.end and other.start <= self.end
 
 

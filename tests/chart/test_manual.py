@@ -2,8 +2,6 @@
 existing pages, and to the web once the project is published.
 """
 
-from __future__ import annotations
-
 import ast
 import re
 import shutil

@@ -100,7 +100,7 @@ def test_linux_archives_are_built_on_the_system_whose_glibc_the_caveats_name() -
     """After a change of this image, correct the version in .github/krew-manifest."""
     platforms = yaml.safe_load(RELEASE.read_text())["jobs"]["bundle"]["strategy"]["matrix"]
     linux = [each for each in platforms["include"] if each["runner"].startswith("ubuntu")]
-    assert {each.get("container") for each in linux} == {"python:3.11-bookworm"}
+    assert {each.get("container") for each in linux} == {"python:3.14-bookworm"}
 
 
 def test_krew_manifest_needs_at_least_one_archive(tmp_path: Path) -> None:

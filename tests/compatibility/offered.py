@@ -14,7 +14,7 @@ import sys
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from dataclasses import fields
 from pathlib import Path
-from typing import Any, Final, TypeAlias
+from typing import Any, Final
 
 import yaml
 
@@ -38,8 +38,8 @@ _SOURCE: Final = ROOT / "controller" / "countersign"
 _MOST: Final = ("maxItems", "maxLength", "maxProperties", "maximum")
 _LEAST: Final = ("minItems", "minLength", "minProperties", "minimum")
 
-Limits: TypeAlias = Mapping[str, Any]
-Offered: TypeAlias = dict[str, dict[str, Limits]]
+type Limits = Mapping[str, Any]
+type Offered = dict[str, dict[str, Limits]]
 
 
 def collect_public_interface() -> Offered:

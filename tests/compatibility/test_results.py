@@ -46,7 +46,7 @@ def drop_new_fields(today: Any, recorded: Any) -> Any:
     if isinstance(today, dict) and isinstance(recorded, dict):
         return {key: drop_new_fields(today[key], recorded[key]) for key in today if key in recorded}
     if isinstance(today, list) and isinstance(recorded, list) and len(today) == len(recorded):
-        return list(map(drop_new_fields, today, recorded))
+        return list(map(drop_new_fields, today, recorded, strict=False))
     return today
 
 

@@ -66,7 +66,7 @@ def _list_field_values(source: Source) -> Iterator[str]:
             words = filter(_is_word, source.find_strings(value))
             yield from (f"{key.value!s}: {word}" for word in words)
     # The decision log's field `kind` is the name of the requester's class.
-    yield from (f"kind: {actor.__name__}" for actor in get_args(Actor))
+    yield from (f"kind: {actor.__name__}" for actor in get_args(Actor.__value__))
 
 
 def _is_word(text: str) -> bool:

@@ -25,7 +25,7 @@ def nothing_blocks():
 
 @pytest.fixture
 def strict(monkeypatch):
-    """Verifies certificates as strictly as Python 3.13 and newer do.
+    """Verifies certificates as strictly as Python does by default.
 
     The simulated API server has a CA like that of an older cluster.
     """

@@ -334,7 +334,7 @@ class Api:
 def _decode_body(response: httpx.Response) -> Json:
     try:
         body = response.json()
-    except (ValueError, RecursionError):  # Some tests store objects that Python cannot parse.
+    except ValueError, RecursionError:  # Some tests store objects that Python cannot parse.
         return {"message": response.text}
     return body if isinstance(body, dict) else {"message": response.text}
 

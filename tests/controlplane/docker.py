@@ -68,7 +68,7 @@ def build_image(tag: str) -> str:
     if answer.returncode != 0:
         raise HarnessError(
             f"deploy/build-image failed:\n{format_last_lines(answer.stdout + answer.stderr)}\n"
-            f"If its base image cannot be pulled here, name another one (a Debian with Python 3.11) in {BASE_VARIABLE}."
+            f"If its base image cannot be pulled here, name another one (a Debian with Python 3.14) in {BASE_VARIABLE}."
         )
     # The list is sorted newest first. Each code change produces another image of 200 MB.
     tags = [

@@ -33,7 +33,7 @@ def _read_go_version(go: str) -> tuple[int, ...]:
             text=True,
             check=True,
         )
-    except (OSError, subprocess.CalledProcessError):
+    except OSError, subprocess.CalledProcessError:
         return ()
     return tuple(map(int, re.findall(r"\d+", answer.stdout)[:2]))
 

@@ -116,7 +116,7 @@ def _sign_certificate(subject, key, issuer, signer, *extensions):
     builder = x509.CertificateBuilder(
         issuer, subject, key.public_key(), x509.random_serial_number(), now - SKEW, now + LIFETIME
     )
-    # Python 3.13 and newer reject a server whose certificates lack this identifier.
+    # Python rejects a server whose certificates lack this identifier.
     authority = x509.AuthorityKeyIdentifier.from_issuer_public_key(signer.public_key())
     for extension in (authority, *extensions):
         builder = builder.add_extension(

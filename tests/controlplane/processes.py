@@ -31,7 +31,7 @@ def read_start_time(pid: int) -> str | None:
     """
     try:
         fields = Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()
-    except (FileNotFoundError, ProcessLookupError):
+    except FileNotFoundError, ProcessLookupError:
         return None
     return None if fields[0] in "ZX" else fields[19]
 
@@ -41,7 +41,7 @@ def read_pid_file(record: Path) -> ProcessIdentity | None:
     try:
         pid, begun = record.read_text().split()
         return ProcessIdentity(int(pid), begun)
-    except (FileNotFoundError, ValueError):
+    except FileNotFoundError, ValueError:
         return None
 
 

@@ -1,7 +1,5 @@
 """Prints the demo's titles, narration, prompts and output, at a pace that a viewer can follow."""
 
-from __future__ import annotations
-
 import os
 import shutil
 import textwrap

@@ -4,8 +4,6 @@ Names, timeouts and failure policies come from the operator's own code, which ru
 kind of installation. An object without a description below stops `make generate`.
 """
 
-from __future__ import annotations
-
 import re
 from collections import defaultdict
 from collections.abc import Iterator, Mapping

@@ -3,8 +3,6 @@
 It reads the parsers, because the layout of argparse's own help differs between Python versions.
 """
 
-from __future__ import annotations
-
 import argparse
 import contextlib
 import io

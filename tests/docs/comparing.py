@@ -1,7 +1,5 @@
 """Compares a command's output with the sample that a page shows. Pure."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Sequence
 

@@ -1,7 +1,5 @@
 """Writes the first sentence of each denial into docs/reference/denials-explained.md."""
 
-from __future__ import annotations
-
 import re
 
 from tests.docs.markdown import escape, fill_sections

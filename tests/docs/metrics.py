@@ -1,7 +1,5 @@
 """Lists every metric that the processes expose."""
 
-from __future__ import annotations
-
 import asyncio
 import os
 import re

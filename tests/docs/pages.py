@@ -1,7 +1,5 @@
 """Parses the README and the docs into fenced blocks, their commands, links and inline code."""
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterator
 from dataclasses import dataclass

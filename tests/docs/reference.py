@@ -3,8 +3,6 @@
 `python -m tests.docs.reference` writes them.
 """
 
-from __future__ import annotations
-
 import importlib
 import re
 from collections.abc import Iterable, Iterator

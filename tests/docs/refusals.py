@@ -5,8 +5,6 @@ package, so a new module needs no entry here. Of the validation errors for our c
 there are only examples.
 """
 
-from __future__ import annotations
-
 import re
 from collections.abc import Iterable, Iterator
 from dataclasses import replace

@@ -1,7 +1,5 @@
 """Generates the overview of the custom resources, and the field tables on their pages."""
 
-from __future__ import annotations
-
 import json
 from collections.abc import Iterator, Mapping
 from typing import Any

@@ -4,8 +4,6 @@ The tests that play the manual compare by default. With REFRESH_SAMPLES=1 (`make
 write what the commands printed into the pages instead.
 """
 
-from __future__ import annotations
-
 import os
 import re
 from collections.abc import Sequence

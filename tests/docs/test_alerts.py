@@ -2,8 +2,6 @@
 runbook.
 """
 
-from __future__ import annotations
-
 import re
 from typing import Any
 

@@ -1,7 +1,5 @@
 """Checks that docs/security/authorizer.md shows the API server flags that our test clusters use."""
 
-from __future__ import annotations
-
 import yaml
 
 from tests.controlplane.paths import ROOT

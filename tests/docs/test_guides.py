@@ -2,8 +2,6 @@
 installation guide registers everybody whom it names.
 """
 
-from __future__ import annotations
-
 import re
 import shlex
 from functools import partial

@@ -2,8 +2,6 @@
 exist, and that quoted output matches the code.
 """
 
-from __future__ import annotations
-
 import importlib.util
 import re
 import subprocess

@@ -5,8 +5,6 @@ Of the validation errors for our custom resources, this covers only examples. Ea
 its own remedy.
 """
 
-from __future__ import annotations
-
 import ast
 import inspect
 import re

@@ -2,8 +2,6 @@
 nothing that does not exist.
 """
 
-from __future__ import annotations
-
 import re
 
 from tests.controlplane.paths import ROOT

@@ -1,7 +1,5 @@
 """Shared helpers for the install, upgrade and uninstall tests."""
 
-from __future__ import annotations
-
 import json
 import shutil
 import subprocess

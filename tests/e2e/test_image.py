@@ -1,7 +1,5 @@
 """Checks the container image: what it contains, what it omits, and which user it runs as."""
 
-from __future__ import annotations
-
 import io
 import json
 import os

@@ -80,7 +80,7 @@ def contains(stored, sample):
             contains(stored.get(key), value) for key, value in sample.items()
         )
     if isinstance(sample, list):
-        return len(stored or ()) >= len(sample) and all(map(contains, stored, sample))
+        return len(stored or ()) >= len(sample) and all(map(contains, stored, sample, strict=False))
     return stored == sample
 
 

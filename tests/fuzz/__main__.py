@@ -96,8 +96,8 @@ def run(targets: Sequence[str], seconds: float) -> int:
             print(f"\n{RED}FOUND in {target}: {finding}{PLAIN}")
     if missing:
         print(
-            f"\n{RED}NOT FUZZED: {', '.join(missing)}. atheris has wheels for CPython 3.11 to 3.13 on Linux x86_64 only, and this is Python "
-            f"{sys.version_info.major}.{sys.version_info.minor} on {os.uname().machine}. What is known is read by `make unit` all the same.{PLAIN}"
+            f"\n{RED}NOT FUZZED: {', '.join(missing)}. atheris has wheels only for Linux on x86_64, and this is "
+            f"{os.uname().machine}. What is known is read by `make unit` all the same.{PLAIN}"
         )
     return 1 if any(findings.values()) else 0
 

@@ -71,9 +71,6 @@ def test_only_native_programs_stay_executable(tmp_path: Path) -> None:
 
 
 @pytest.mark.nightly(reason="deploy/image seldom changes")
-@pytest.mark.skipif(
-    sys.version_info[:2] != (3, 11), reason="the image has Python 3.11, whose bytes these are"
-)
 def test_two_builds_give_the_same_bytes(tmp_path: Path) -> None:
     here, there = tmp_path / "here", tmp_path / "elsewhere/and/deeper"
     first = assemble(here, umask=0o022, environment={"PYTHONHASHSEED": "1", "TZ": "UTC"})
@@ -85,5 +82,5 @@ def test_two_builds_give_the_same_bytes(tmp_path: Path) -> None:
     assert first == second
     names = set(first)
     assert {"dependencies/app/kubernetes.zip", "own/app/countersign/domain/rule.py"} <= names
-    assert "own/app/countersign/domain/__pycache__/rule.cpython-311.pyc" in names
+    assert "own/app/countersign/domain/__pycache__/rule.cpython-314.pyc" in names
     assert not [name for name in names if name.endswith(".pyi") or "/tests" in name]

@@ -2,8 +2,6 @@
 it creates, and removes that afterwards.
 """
 
-from __future__ import annotations
-
 import base64
 import json
 import os

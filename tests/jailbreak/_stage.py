@@ -477,6 +477,6 @@ def qualify_resource_name(resource: str, name: str) -> str:
 def _decode_body(content: bytes) -> dict[str, Any]:
     try:
         body = json.loads(content)
-    except (ValueError, RecursionError):
+    except ValueError, RecursionError:
         return {"message": content.decode(errors="replace")}
     return body if isinstance(body, dict) else {"message": content.decode(errors="replace")}

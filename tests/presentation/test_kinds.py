@@ -323,8 +323,12 @@ def test_every_kind_of_request_has_a_case(documents):
     """A new kind needs an entry in presentation/kinds.py, a title, and a case here."""
     views = [parse_change_request_view(each) for each in documents]
     assert set(map(find_kind, views)) == set(RequestKind) - {RequestKind.UNKNOWN}
-    assert {each.target.subresource for each in views} == {"", "write", *get_args(AccessAction)}
-    assert {each.__name__ for each in get_args(ProtectedChange)} == {
+    assert {each.target.subresource for each in views} == {
+        "",
+        "write",
+        *get_args(AccessAction.__value__),
+    }
+    assert {each.__name__ for each in get_args(ProtectedChange.__value__)} == {
         "AccessRequest",
         "ConfigResourceWrite",
         "Deletion",

@@ -111,7 +111,9 @@ class Release:
             rows.append((name, self._describe_result(name), tests, reran, minutes))
         widths = [max(map(len, column)) for column in zip(*rows, strict=True)]
         rows.insert(1, tuple("-" * width for width in widths))
-        return "".join(f"| {' | '.join(map(str.ljust, row, widths))} |\n" for row in rows)
+        return "".join(
+            f"| {' | '.join(map(str.ljust, row, widths, strict=True))} |\n" for row in rows
+        )
 
     def _describe_result(self, name: str) -> str:
         result = self._load(name)

@@ -11,7 +11,7 @@ from tests.controlplane.paths import ROOT
 
 @pytest.fixture
 def checkout(tmp_path):
-    for name in ("Makefile", "pyproject.toml", "requirements-dev.lock"):
+    for name in ("Makefile", "pyproject.toml", "requirements-dev.lock", ".python-version"):
         shutil.copy(ROOT / name, tmp_path)
     return tmp_path
 
@@ -47,11 +47,11 @@ def test_other_targets_start_on_a_mac(checkout, arguments):
     assert made.returncode == 0, made.stderr
 
 
-@pytest.mark.parametrize("minor", [10, 15])
+@pytest.mark.parametrize("minor", [13, 15])
 @pytest.mark.parametrize("python", ["bin/python3", ".venv/bin/python"])
 def test_python_without_our_wheels_is_rejected(checkout, python, minor):
     pretend = f"import ensurepip, sys, venv; sys.version_info = (3, {minor}, 0)"
     write_program(checkout / python, f'exec "{sys.executable}" -c "{pretend}; $2"')
     made = run_make(checkout, "Linux", "venv")
     assert made.returncode != 0
-    assert "Python 3.11 to 3.14" in made.stderr
+    assert "Python 3.14" in made.stderr

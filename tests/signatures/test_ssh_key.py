@@ -505,7 +505,7 @@ def test_mutated_key_is_rejected_or_parses_as_another_valid_key(data: st.DataObj
     blob[start : start + data.draw(st.integers(0, 9))] = data.draw(st.binary(max_size=9))
     try:
         line = format_public_key_line(bytes(blob))
-    except (UnicodeDecodeError, ValueError):
+    except UnicodeDecodeError, ValueError:
         line = format_key_line("ssh-ed25519", blob)
     key = try_parse_key(line)
     if key is not None:

@@ -99,7 +99,7 @@ class FakeAwsSts:
                 padding.PKCS1v15(),
                 hashes.SHA256(),
             )
-        except (KeyError, InvalidSignature):
+        except KeyError, InvalidSignature:
             return "InvalidIdentityToken"
         if claims["iss"] != self.issuer or claims["aud"] != [AUDIENCE]:
             return "InvalidIdentityToken"

@@ -8,7 +8,7 @@ from collections.abc import AsyncIterator, Awaitable, Callable, Mapping
 from contextlib import asynccontextmanager
 from dataclasses import replace
 from datetime import timedelta
-from typing import Any, Self, TypeVar
+from typing import Any, Self
 
 from countersign.api.dependents import Dependents
 from countersign.api.types import Change, ChangeRequest, Losses, Meta, Target
@@ -30,7 +30,6 @@ from tests.support.simulated_api import wait_until
 from tests.support.world import InMemoryCluster, Json
 
 Changing = Callable[[Json], None]
-T = TypeVar("T")
 
 
 class AdaptersUnderTest:
@@ -127,7 +126,7 @@ async def create_change_request(site: AdaptersUnderTest, **fields: Any) -> Chang
     return request
 
 
-async def wait_for_value(read: Callable[[], Awaitable[T]], wanted: T) -> None:
+async def wait_for_value[T](read: Callable[[], Awaitable[T]], wanted: T) -> None:
     """Waits until `read` returns the wanted value, because the API server's cache sees a write only
     a moment later. Raises TimeoutError.
     """

@@ -122,7 +122,7 @@ class FakeKubectl:
     def list_kubeconfig_files(self) -> list[str]:
         return []
 
-    def with_kubeconfig(self, _kubeconfig: str, _left_out: Collection[str] = ()) -> "FakeKubectl":
+    def with_kubeconfig(self, _kubeconfig: str, _left_out: Collection[str] = ()) -> FakeKubectl:
         return FakeKubectl(username=self.agent)
 
     def share_login(self) -> nullcontext[None]:
@@ -133,7 +133,7 @@ class FakeKubectl:
     def read_through_proxy(self, *_request: object) -> None:
         """No proxy runs."""
 
-    def without_stdin(self) -> "FakeKubectl":
+    def without_stdin(self) -> FakeKubectl:
         return self
 
     def _answer(self, arguments: tuple[str, ...]) -> Any:

@@ -1,6 +1,6 @@
 """The kinds, API versions and URL paths of the resources in the fake cluster."""
 
-from typing import Any, TypeAlias
+from typing import Any
 
 GROUP = "kube-countersign.dev"
 OURS = ("agentidentities", "reviewers", "protectedenvironments", "changerequests", "approvals")
@@ -42,7 +42,7 @@ VERSIONS = {
     "superstreams": "rabbitmq.com/v1alpha1",
     "kafkatopics": "kafka.strimzi.io/v1",
 }
-Json: TypeAlias = dict[str, Any]
+type Json = dict[str, Any]
 
 
 def build_api_path(plural: str, name: str = "", *, namespace: str = "") -> str:

@@ -32,7 +32,7 @@ from tests.support.world import InMemoryCluster
 class InlineExecutor(Executor):
     """An executor that runs each function synchronously in `submit`."""
 
-    def submit(self, fn: Callable[..., Any], /, *args: Any, **kwargs: Any) -> "Future[Any]":
+    def submit(self, fn: Callable[..., Any], /, *args: Any, **kwargs: Any) -> Future[Any]:
         future = Future[Any]()
         try:
             future.set_result(fn(*args, **kwargs))

@@ -3,8 +3,6 @@
 The demo and the docs' commands run through this, so the command shown is exactly what bash runs.
 """
 
-from __future__ import annotations
-
 import os
 import shutil
 import subprocess

@@ -28,7 +28,7 @@ def sign_requests(story, names, *, by="bob", verdict="Approve", sign=None):
     ]
     text, purpose, lines = texts[0], verdict.lower(), []
     if len(names) > 1:
-        lines = list(map(format_checksum_line, names, texts))
+        lines = list(map(format_checksum_line, names, texts, strict=True))
         text, purpose = render_checksum_list_to_sign(lines).encode(), f"{purpose}-list"
     signature = (sign or get_software_key(by).sign)(text, f"{purpose}@kube-countersign.dev")
     spec = {"reviewer": by, "decision": verdict, "signature": signature, "statements": lines}

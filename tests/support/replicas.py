@@ -8,7 +8,7 @@ from concurrent.futures import ThreadPoolExecutor
 from copy import deepcopy
 from datetime import timedelta
 from functools import cached_property, partial
-from typing import Any, TypeVar
+from typing import Any
 
 from countersign.app.webhook_wiring import WebhookAdapters, build_webhook_services
 from countersign.cache.live_read import ApiLiveReader
@@ -30,11 +30,10 @@ from tests.support.settings import make_settings
 from tests.support.signing import Key
 from tests.support.world import FreezableCache, InMemoryCluster, Json, ManualClock, MemoryApi
 
-T = TypeVar("T")
 _LOOP = asyncio.Runner()
 
 
-def run_sync(coroutine: Coroutine[Any, Any, T]) -> T:
+def run_sync[T](coroutine: Coroutine[Any, Any, T]) -> T:
     """Runs a coroutine and returns its result, even if another coroutine is already running."""
     if asyncio._get_running_loop() is None:
         return _LOOP.run(coroutine)

@@ -26,7 +26,7 @@ class SoftwareKey:
     private: Ed25519PrivateKey
 
     @classmethod
-    def from_seed(cls, seed: str) -> "SoftwareKey":
+    def from_seed(cls, seed: str) -> SoftwareKey:
         return cls(Ed25519PrivateKey.from_private_bytes(hashlib.sha256(seed.encode()).digest()))
 
     @property

@@ -71,12 +71,12 @@ class FakeReviewKubectl(FakeKubectl):
             self.put({**render_change_request(request), "status": {"outcome": "Pending"}})
         self.write_status()
 
-    def mark_all_harmless(self) -> "FakeReviewKubectl":
+    def mark_all_harmless(self) -> FakeReviewKubectl:
         for name in self.requests:
             self.set_status(name, **build_reviewed_status())
         return self
 
-    def add_teams(self, **members: str) -> "FakeReviewKubectl":
+    def add_teams(self, **members: str) -> FakeReviewKubectl:
         """Adds `default`, and for each team its only member and an environment with its name."""
         self.environments = [build_environment()]
         for team, member in members.items():

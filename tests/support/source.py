@@ -12,13 +12,12 @@ from collections import defaultdict
 from collections.abc import Iterable, Iterator, Mapping
 from functools import cache
 from pathlib import Path
-from typing import TypeAlias
 
 from tests.controlplane.paths import ROOT
 
 UNKNOWN = "…"
-_Known: TypeAlias = Mapping[ast.AST, list[str]]
-_Function: TypeAlias = ast.FunctionDef | ast.AsyncFunctionDef
+type _Known = Mapping[ast.AST, list[str]]
+_Function = ast.FunctionDef | ast.AsyncFunctionDef
 
 
 def get_name(node: ast.AST) -> str:

@@ -246,7 +246,7 @@ def read_until_closed(connection: ssl.SSLSocket) -> bytes:
     try:
         while chunk := connection.recv(65536):
             data += chunk
-    except (ConnectionResetError, ssl.SSLEOFError):
+    except ConnectionResetError, ssl.SSLEOFError:
         pass
     return data
 

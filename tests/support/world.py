@@ -332,7 +332,7 @@ class MemoryApi:
         timeout: float = 10,
         cached: bool = False,
         first_limit: int | None = None,  # noqa: ARG002  # The fake has only one page
-    ) -> AsyncGenerator[ListPage, None]:
+    ) -> AsyncGenerator[ListPage]:
         page = await self.get(path, accept=accept, timeout=timeout)
         if cached and self.cache:
             page = self._build_list_page(self.cache.list_collection(path), {}, accept)
@@ -398,7 +398,7 @@ class MemoryApi:
             raise ConflictError(409, f"{path} has been modified")
         self.world.drop(path)
 
-    async def watch(self, *_: Any, **__: Any) -> AsyncGenerator[JsonObject, None]:
+    async def watch(self, *_: Any, **__: Any) -> AsyncGenerator[JsonObject]:
         raise ApiError(0, "there is no watch in memory")
         yield {}
 

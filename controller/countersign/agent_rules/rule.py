@@ -3,7 +3,6 @@
 from collections.abc import Callable, Collection, Sequence
 from dataclasses import dataclass, field
 from enum import Enum, auto
-from typing import TypeAlias
 
 from countersign.api.data_owners import ObservedOwners
 from countersign.api.deployers import FluxSourceConsumer
@@ -55,7 +54,7 @@ class RuleLookup(Enum):
     """Whether another tool may delete data because of the update's labels and annotations."""
 
 
-Finding: TypeAlias = AccessRequest | Deletion | str | None
+type Finding = AccessRequest | Deletion | str | None
 """The result of a rule.
 
 It is a change that reviewers can approve, a denial message if nobody can approve the request, or

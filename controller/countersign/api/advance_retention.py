@@ -109,7 +109,7 @@ def read_advance_retention(volume: JsonObject) -> AdvanceRetention | None:
         return None
     try:
         return _parse_annotation(parse_json(text))
-    except (ValueError, OverflowError, RecursionError):
+    except ValueError, OverflowError, RecursionError:
         return None
 
 

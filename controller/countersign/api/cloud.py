@@ -54,7 +54,7 @@ class CloudAccount:
     def __str__(self) -> str:
         return f"{self.namespace}/{self.name}"
 
-    def is_as_strict_as(self, old_account: "CloudAccount") -> bool:
+    def is_as_strict_as(self, old_account: CloudAccount) -> bool:
         """Whether this account is protected at least as strictly as `old_account`.
 
         A different role or a shorter session counts as weaker, because it would mislead reviewers.

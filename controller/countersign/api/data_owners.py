@@ -173,7 +173,7 @@ class ObservedOwners:
     kinds_without_data: frozenset[GroupResource] = frozenset()
     """Those of `kinds` that own only workloads, which machines may always delete."""
 
-    def add_workload_owners(self, owners: "ObservedOwners") -> "ObservedOwners":
+    def add_workload_owners(self, owners: ObservedOwners) -> ObservedOwners:
         kinds = self.kinds | owners.kinds
         objects = frozenset(each for each in self.objects | owners.objects if each[0] not in kinds)
         own_data = self.kinds | {kind for kind, _ in self.objects}

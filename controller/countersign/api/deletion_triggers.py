@@ -4,7 +4,7 @@ Each row comes from the tool's own documentation, which `source` names. Administ
 the Helm value `deletionTriggers`. decision/deletion_triggers.py compares an update with the table.
 """
 
-from typing import Final, Literal, NamedTuple, TypeAlias
+from typing import Final, Literal, NamedTuple
 
 ANY: Final = "*"
 """In `deletes` or `spares`: every value that neither list names explicitly.
@@ -12,7 +12,7 @@ ANY: Final = "*"
 In both lists at once, it means that setting the key and removing it can both cause a deletion.
 """
 
-Member: TypeAlias = Literal["labels", "annotations"]
+type Member = Literal["labels", "annotations"]
 """The field of an object's `metadata` that holds a key."""
 MEMBERS: Final[tuple[Member, ...]] = ("labels", "annotations")
 

@@ -41,7 +41,7 @@ class Dependents(NamedTuple):
         """PVCs are counted, shown and retained as data, so most code needs only the others."""
         return [each for each in self.listed if each.resource != "persistentvolumeclaims"]
 
-    def exceed(self, shown: "Dependents") -> bool:
+    def exceed(self, shown: Dependents) -> bool:
         """Whether one of these was not among those that reviewers were shown."""
         unseen = {each.uid for each in self.listed} - {each.uid for each in shown.listed}
         return len(unseen) + self.omitted > shown.omitted

@@ -64,7 +64,7 @@ def parse_cloud_intent_annotation(annotation: str) -> Intent | None:
     """
     try:
         document = json.loads(annotation) if annotation else {"command": ""}
-    except (ValueError, RecursionError):
+    except ValueError, RecursionError:
         return None
     if not isinstance(document, dict):
         return None
@@ -112,7 +112,7 @@ def _is_valid_terraform_plan(
         expected_actions += [action] * min(counts.get(action, 0), free_lines)
     if len(listed) != len(expected_actions):
         return False
-    if not all(map(_is_valid_terraform_plan_entry, listed, expected_actions)):
+    if not all(map(_is_valid_terraform_plan_entry, listed, expected_actions, strict=True)):
         return False
     return re.fullmatch("[0-9a-f]{64}", digest) is not None
 

@@ -3,7 +3,7 @@
 Signatures, labels and people's manifests contain them.
 """
 
-from typing import Final, Literal, TypeAlias
+from typing import Final, Literal
 
 GROUP: Final = "kube-countersign.dev"
 VERSION: Final = "v1alpha1"
@@ -141,7 +141,7 @@ HOME: Final = "https://github.com/ORGANISATION/countersign"
 MANUAL: Final = "docs/" if "/ORGAN" in HOME else f"{HOME}/blob/HEAD/docs/"
 """The URL of the documentation, or its path in the checkout if this tree is not published."""
 
-AccessAction: TypeAlias = Literal[
+type AccessAction = Literal[
     "annotate", "change", "erase", "exec", "login", "relabel", "resume", "run", "token"
 ]
 """What an agent rule allows with approval. It ends the target's resource, as in `pods/exec`."""

@@ -59,12 +59,12 @@ def is_suspended(identity: JsonObject) -> bool:
     return written not in ("", get_string(identity, "metadata", "annotations", ANNOTATION_RESUMED))
 
 
-def describe_suspension(suspension: "Suspension") -> str:
+def describe_suspension(suspension: Suspension) -> str:
     """Return one line to follow the word "suspended", such as `by bob at TIME: "reason"`."""
     return _describe(suspension, format_time(suspension.since))
 
 
-def describe_suspension_for_earlier_plugins(suspension: "Suspension") -> str:
+def describe_suspension_for_earlier_plugins(suspension: Suspension) -> str:
     """The same with an RFC 3339 time.
 
     Plugins that do not know `status.enforcedSuspension` look for this text in the condition.
@@ -72,13 +72,13 @@ def describe_suspension_for_earlier_plugins(suspension: "Suspension") -> str:
     return _describe(suspension, render_time(suspension.since))
 
 
-def _describe(suspension: "Suspension", since: str) -> str:
+def _describe(suspension: Suspension, since: str) -> str:
     reason = f': "{suspension.reason}"' if suspension.reason else ""
     words = f"by {suspension.by} at {since}{reason}"
     return " ".join("".join(char if char.isprintable() else " " for char in words).split())
 
 
-def is_suspension_enforced(status: JsonObject, suspension: "Suspension") -> bool:
+def is_suspension_enforced(status: JsonObject, suspension: Suspension) -> bool:
     """Whether the operator's latest dry run has proven this suspension."""
     condition = read_condition(status, CONDITION)
     return condition.status == "True" and (

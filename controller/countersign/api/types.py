@@ -439,7 +439,7 @@ class Losses:
     is_uncertain: bool = field(default=False, compare=False)
     """Whether an owner could not be read, so that `volumes` may be too high."""
 
-    def exceed(self, approved: "Losses") -> bool:
+    def exceed(self, approved: Losses) -> bool:
         """Whether there is a new dependent, or a higher count. Unknown volumes count as zero."""
         # A change request without a list covers no dependent, since a webhook may have dropped it.
         if self.dependents and self.dependents.exceed(approved.dependents or Dependents()):

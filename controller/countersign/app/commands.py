@@ -53,7 +53,7 @@ def page_command(arguments: Sequence[str]) -> int:
 
 def _load_settings(
     process_name: str, arguments: Sequence[str], *, default_listen_address: str
-) -> "Settings | None":
+) -> Settings | None:
     """Reads the settings and configures logging.
 
     If the settings are invalid, or enable a feature that this build lacks, it prints why to stderr

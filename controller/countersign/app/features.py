@@ -131,7 +131,7 @@ def defer_import(import_path: str) -> Callable[..., Any]:
     return lambda *arguments: load_function(import_path)(*arguments)  # noqa: PLW0108  # the lambda delays the import until the call
 
 
-def find_enabled_but_missing_features(settings: "Settings") -> list[str]:
+def find_enabled_but_missing_features(settings: Settings) -> list[str]:
     """One error message for each feature that the settings enable and `FEATURES` lacks.
 
     A process must not start then: it would allow requests that the feature denies, or leave out

@@ -17,7 +17,7 @@ from contextlib import suppress
 from dataclasses import dataclass
 from functools import partial
 from pathlib import Path
-from typing import Final, TypeAlias
+from typing import Final
 
 from countersign.api.names import API_ROOT, API_VERSION, DEFAULT_ENVIRONMENT
 from countersign.api.types import ProtectedEnvironment, Selector
@@ -52,7 +52,7 @@ _REQUEST_TIMEOUT_SECONDS: Final = 15
 _EXIT_FAILED: Final = 1
 _EXIT_NOT_TESTED: Final = 2
 
-DryRunDelete: TypeAlias = Callable[[str, str], Awaitable[DeletionAttempt]]
+type DryRunDelete = Callable[[str, str], Awaitable[DeletionAttempt]]
 """Takes a token and an object's path, and sends a dry-run deletion. Never raises."""
 
 

@@ -25,7 +25,7 @@ from dataclasses import dataclass, replace
 from datetime import timedelta
 from functools import partial
 from itertools import chain
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 
 from countersign.api import v1alpha1 as wire
 from countersign.api.names import API_ROOT
@@ -56,9 +56,6 @@ from countersign.signatures.statement import compute_act_digest
 # limit.
 _MAX_APPROVALS_LISTED: Final = 2 * MAX_APPROVALS
 _MAX_CLOCK_SKEW: Final = timedelta(minutes=5)
-
-K = TypeVar("K")
-T = TypeVar("T")
 
 
 _parse_change_request: Final[Callable[[JsonObject], ChangeRequest]] = partial(
@@ -107,8 +104,6 @@ class ApiLiveReader(ApiTargetReader):
 
         Raises CannotDecideError if the live read fails, or if the clocks differ too much.
         """
-        # We do not use `except*`: Python 3.11.2 in Debian 12 wraps an exception that is raised
-        # there in a group (cpython issue 103590).
         try:
             return await self._read_concurrently(query, timeout)
         except TimeoutError as error:
@@ -280,7 +275,7 @@ class ApiLiveReader(ApiTargetReader):
             by_request.setdefault(approval.change_request, []).append(approval)
         return _RequestIndex(by_name, rounds, by_request, RequestQueues(requests))
 
-    async def _get_or_none(
+    async def _get_or_none[T](
         self, path: str, parse: Callable[[JsonObject], T], timeout: float
     ) -> T | None:
         try:
@@ -289,7 +284,7 @@ class ApiLiveReader(ApiTargetReader):
             return None
 
 
-def _get_results(tasks: Mapping[K, asyncio.Task[T]]) -> dict[K, T]:
+def _get_results[K, T](tasks: Mapping[K, asyncio.Task[T]]) -> dict[K, T]:
     return {key: task.result() for key, task in tasks.items()}
 
 

@@ -9,7 +9,7 @@ from collections.abc import Collection, Mapping, Sequence
 from dataclasses import replace
 from functools import partial
 from http import HTTPStatus
-from typing import Final, NoReturn, TypeAlias
+from typing import Final, NoReturn
 from urllib.parse import quote
 
 from countersign.api.data_owners import DATA_OWNERS, GITOPS_KINDS
@@ -32,7 +32,7 @@ from countersign.kube.document import JsonObject, get_name, get_namespace, get_u
 
 _UNKNOWN_CREATOR: Final = frozenset({""})
 
-ObjectsByKind: TypeAlias = Mapping[GroupResource, Sequence[JsonObject]]
+type ObjectsByKind = Mapping[GroupResource, Sequence[JsonObject]]
 
 
 class _UnlistableKindError(Exception):

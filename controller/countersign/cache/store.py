@@ -9,7 +9,7 @@ has its own indexes of these. A change of kube-system, the cluster's identity, r
 from collections.abc import Callable, Mapping
 from dataclasses import replace
 from functools import lru_cache
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 
 from countersign.api import v1alpha1 as wire
 from countersign.api.names import (
@@ -45,8 +45,6 @@ from countersign.kube.document import (
 )
 from countersign.kube.errors import CannotDecideError, CountersignError, MalformedObjectError
 from countersign.signatures.statement import compute_act_digest, render_text_to_sign
-
-T = TypeVar("T")
 
 _PARSERS: Final[Mapping[str, Callable[[JsonObject], Any]]] = {
     "agentidentities": wire.parse_agent_identity,
@@ -265,12 +263,12 @@ def _compact_change_request(request: ChangeRequest) -> ChangeRequest:
 
 
 @lru_cache(maxsize=4096)
-def _intern_value(value: T) -> T:
+def _intern_value[T](value: T) -> T:
     """Returns an equal value that was seen recently, if any, so that both share memory."""
     return value
 
 
-def _add_to_index(index: dict[str, tuple[T, ...]], key: str, entry: T) -> None:
+def _add_to_index[T](index: dict[str, tuple[T, ...]], key: str, entry: T) -> None:
     index[key] = (*index.get(key, ()), entry)
 
 

@@ -4,7 +4,7 @@ import asyncio
 from collections.abc import Callable
 from functools import partial
 from http import HTTPStatus
-from typing import Final, TypeVar
+from typing import Final
 from urllib.parse import quote
 
 from countersign.api.deployers import (
@@ -23,8 +23,6 @@ from countersign.kube.errors import CannotDecideError, ForbiddenKindError, Malfo
 
 _APPLICATIONS: Final = GroupResource("argoproj.io", "applications")
 _MAX_LABEL_LENGTH: Final = 63
-
-T = TypeVar("T")
 
 
 class ApiTargetReader:
@@ -120,7 +118,7 @@ class ApiTargetReader:
     def create_owner_resolver(self, timeout: float) -> OwnerResolver:
         return OwnerResolver(self._api, partial(self.read_partial, timeout=timeout))
 
-    async def list_objects(
+    async def list_objects[T](
         self,
         path: str,
         parse: Callable[[JsonObject], T],

@@ -78,7 +78,7 @@ class LiveReadQuery:
     requester: str = ""
     """If this username is a ServiceAccount's, its namespace is read: that may make it an agent."""
 
-    def merge_with(self, other: "LiveReadQuery") -> "LiveReadQuery":
+    def merge_with(self, other: LiveReadQuery) -> LiveReadQuery:
         """A query for what either of the two reads.
 
         Three fields hold only one value: `namespace` is taken from `other`, and `requester` and
@@ -96,7 +96,7 @@ class LiveReadQuery:
             recreated=tuple(dict.fromkeys((*self.recreated, *other.recreated))),
         )
 
-    def is_superset_of(self, other: "LiveReadQuery") -> bool:
+    def is_superset_of(self, other: LiveReadQuery) -> bool:
         """Whether the result of this query also contains everything that the other one asks for."""
         return (
             set(other.requests) <= set(self.requests)

@@ -6,7 +6,6 @@ The garbage collector deletes them with it (docs/reference/decision-rules.md, Ow
 from collections import defaultdict
 from collections.abc import Awaitable, Callable, Collection, Mapping, Sequence
 from datetime import datetime
-from typing import TypeAlias
 
 from countersign.api.protected_kinds import KINDS
 from countersign.api.types import GroupResource, OwnedWorkload, Target
@@ -24,7 +23,7 @@ from countersign.kube.document import (
 )
 from countersign.kube.errors import CannotDecideError, ForbiddenKindError
 
-ReadTarget: TypeAlias = Callable[[Target], Awaitable[JsonObject | None]]
+type ReadTarget = Callable[[Target], Awaitable[JsonObject | None]]
 
 
 def create_workload_owner_resolver(

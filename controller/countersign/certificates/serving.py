@@ -217,5 +217,5 @@ async def read_ca_bundle(api: Api) -> tuple[x509.Certificate, ...]:
             if webhooks
             else ()
         )
-    except (NotFoundError, UnusableCertificateError):
+    except NotFoundError, UnusableCertificateError:
         return ()

@@ -43,7 +43,7 @@ class TlsKeyPair:
     authorities: tuple[x509.Certificate, ...] = field(compare=False)
 
     @classmethod
-    def from_secret(cls, secret: JsonObject) -> "TlsKeyPair":
+    def from_secret(cls, secret: JsonObject) -> TlsKeyPair:
         """Parses the key pair in a TLS Secret. Raises UnusableCertificateError."""
         certificates, authorities = (
             parse_certificates(get_string(secret, "data", name), name)

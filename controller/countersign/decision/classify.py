@@ -5,7 +5,7 @@ docs/reference/decision-rules.md, Protected requests, lists these changes.
 
 from collections.abc import Mapping
 from dataclasses import dataclass
-from typing import Final, TypeAlias
+from typing import Final
 
 from countersign.api.digests import compute_deletion_digest, compute_write_digest
 from countersign.api.names import GROUP
@@ -161,7 +161,7 @@ class ApprovalCreation:
     """The creation of an Approval."""
 
 
-Classified: TypeAlias = (
+type Classified = (
     UnprotectedRequest
     | UnrecognizedRequest
     | Deletion
@@ -172,7 +172,7 @@ Classified: TypeAlias = (
     | PodExec
     | ApprovalCreation
 )
-ProtectedChange: TypeAlias = Deletion | NamespaceRelabel | ConfigResourceWrite | AccessRequest
+type ProtectedChange = Deletion | NamespaceRelabel | ConfigResourceWrite | AccessRequest
 
 
 def classify_request(request: Request) -> Classified:

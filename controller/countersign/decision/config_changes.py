@@ -7,7 +7,7 @@ Removing protection).
 from collections.abc import Iterable
 from dataclasses import dataclass, replace
 from datetime import datetime
-from typing import Final, TypeAlias
+from typing import Final
 
 from countersign.api.names import DEFAULT_ENVIRONMENT
 from countersign.api.protected_kinds import ENVIRONMENTS, IDENTITIES, REVIEWERS
@@ -47,7 +47,7 @@ class ConfigApprovalRequirement:
     """
 
 
-ConfigResource: TypeAlias = AgentIdentity | Reviewer | ProtectedEnvironment
+type ConfigResource = AgentIdentity | Reviewer | ProtectedEnvironment
 
 _NO_APPROVAL_NEEDED = ConfigApprovalRequirement(ApplicableEnvironments((), ()))
 _MAX_NAMES_LISTED: Final = 5  # The maximum number of items in one message

@@ -5,7 +5,6 @@ There are two steps. A `find_environments_…` function finds the environments t
 """
 
 from dataclasses import dataclass, replace
-from typing import TypeAlias
 
 from countersign.api.cloud import CloudAccount
 from countersign.api.finalizers import list_protecting_finalizers
@@ -33,7 +32,7 @@ from countersign.decision.request import Request, UserInfo
 from countersign.decision.snapshot import Snapshot
 from countersign.kube.errors import UnknownNamespaceError
 
-Environments: TypeAlias = tuple[ProtectedEnvironment, ...]
+type Environments = tuple[ProtectedEnvironment, ...]
 
 
 @dataclass(frozen=True, slots=True)

@@ -8,7 +8,7 @@ import re
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass
 from functools import lru_cache
-from typing import Final, TypeAlias
+from typing import Final
 
 from countersign.api.types import AgentIdentity, Reviewer, Subject, SubjectKind
 from countersign.api.usernames import casefold_username
@@ -133,10 +133,10 @@ class Machine:
         return _build_username_key(self.username)
 
 
-Actor: TypeAlias = Agent | Human | Machine
+type Actor = Agent | Human | Machine
 
 
-_Entry: TypeAlias = tuple[AgentIdentity, Subject]
+type _Entry = tuple[AgentIdentity, Subject]
 
 
 class ActorDirectory:

@@ -9,11 +9,11 @@ from collections import defaultdict
 from collections.abc import Iterable
 from datetime import datetime
 from operator import attrgetter
-from typing import Final, TypeAlias
+from typing import Final
 
 from countersign.api.types import ChangeRequest, Requester
 
-QueueKey: TypeAlias = tuple[str, ...]
+type QueueKey = tuple[str, ...]
 
 CLUSTER_QUEUE_KEY: Final[QueueKey] = ()
 

@@ -445,7 +445,7 @@ class _Quorum(NamedTuple):
     missing: int
     candidates: frozenset[str]
 
-    def is_implied_by(self, other: "_Quorum") -> bool:
+    def is_implied_by(self, other: _Quorum) -> bool:
         """Whether `other` is stricter, so that the approvals which it lacks complete both."""
         return other.candidates < self.candidates and other.missing >= self.missing
 

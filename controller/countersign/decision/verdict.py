@@ -6,7 +6,6 @@ To add a kind of denial, subclass `DenyVerdict` and add the class to `Denial`. m
 
 from dataclasses import dataclass, field
 from datetime import datetime
-from typing import TypeAlias
 
 from countersign.api.types import ChangeRequest, Lockdown
 from countersign.decision.coverage import Environments
@@ -95,8 +94,8 @@ class NeedsChangeRequest(DenyVerdict):
         return self.change_request.round + 1
 
 
-Unapproved: TypeAlias = AwaitingApproval | NeedsChangeRequest
+type Unapproved = AwaitingApproval | NeedsChangeRequest
 """The denials that an approval would lift."""
 
-Denial: TypeAlias = Forbidden | LockedDown | Rejected | Unapproved
-Verdict: TypeAlias = AllowVerdict | Denial
+type Denial = Forbidden | LockedDown | Rejected | Unapproved
+type Verdict = AllowVerdict | Denial

@@ -5,7 +5,7 @@ that select namespaces by name share one entry, and only a few label selectors g
 """
 
 from collections.abc import Iterable, Sequence
-from typing import Final, TypeAlias
+from typing import Final
 
 from countersign.api.types import ProtectedEnvironment, SelectorRequirement
 from countersign.decision.snapshot import Snapshot
@@ -14,7 +14,7 @@ MAX_LABEL_SELECTORS: Final = 3
 _NAME_LABEL: Final = "kubernetes.io/metadata.name"
 _KUBE_SYSTEM: Final = "kube-system"
 
-Requirements: TypeAlias = frozenset[SelectorRequirement]
+type Requirements = frozenset[SelectorRequirement]
 """A namespaceSelector, in a form that does not depend on how it was written."""
 
 

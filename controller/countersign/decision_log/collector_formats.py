@@ -46,7 +46,6 @@ class ExtractedRecord(NamedTuple):
 _JSON_START: Final = re.compile(r'[{"]|\[\s*[\[{"]')
 """Matches the start of a JSON object, string or list, but not a prefix such as `[pod/NAME]`."""
 
-# Before Python 3.11.5, `*+` repeats a group correctly only if that is atomic (CPython's gh-106052).
 _LINE_PREFIX: Final = re.compile(r'(?>[^{"]++|(?<==)"(?>[^"\\]|\\.)*+"|\{(?=\w+="|\}))*+(?=\{")')
 """Matches what may precede a record on its line: all up to the `{"` that starts the record.
 
@@ -311,7 +310,7 @@ def parse_timestamp(time: str) -> datetime | None:
     try:
         moment = datetime.fromisoformat(time.upper())
         return moment.astimezone(UTC) if moment.tzinfo else None
-    except (ValueError, OverflowError):
+    except ValueError, OverflowError:
         return None
 
 

@@ -19,7 +19,7 @@ class Period(NamedTuple):
     def __str__(self) -> str:
         return f"{format_time(self.start)} to {format_time(self.end)}"
 
-    def find_overlap(self, other: "Period") -> "Period | None":
+    def find_overlap(self, other: Period) -> Period | None:
         overlap = Period(max(self.start, other.start), min(self.end, other.end))
         return overlap if overlap.start <= overlap.end else None
 

@@ -139,7 +139,7 @@ class ChainHead:
         """The position of the last record, as witnesses store it: REPLICA/PROCESS:SEQ:HASH."""
         return f"{self.replica}/{self.process}:{self.seq - 1}:{self.head}"
 
-    def append(self, record: Mapping[str, object]) -> tuple[str, "ChainHead"]:
+    def append(self, record: Mapping[str, object]) -> tuple[str, ChainHead]:
         """Returns the next record's line, without a newline, and the new head of the chain."""
         members = {
             **record,

@@ -5,7 +5,7 @@ import json
 import re
 from collections.abc import Callable, Iterable, Iterator
 from dataclasses import dataclass, field
-from typing import Any, Final, TypeAlias
+from typing import Any, Final
 
 from countersign.decision_log.collector_formats import (
     ExtractedRecord,
@@ -30,7 +30,7 @@ _EMPTY_HASH: Final = "0" * 64
 _DURATION_FIELDS: Final = ("milliseconds", "seconds")
 _MAX_EXACT_INTEGER: Final = 2**53  # A float cannot represent all larger integers exactly
 
-RecordObserver: TypeAlias = Callable[[JsonObject], None]
+type RecordObserver = Callable[[JsonObject], None]
 """Is called with each record while a log is verified, since standard input can be read only once."""
 
 
@@ -157,7 +157,7 @@ def verify_log(
         if observe or may_mention_vote(line):
             try:
                 collect(json.loads(line))
-            except (ValueError, RecursionError):
+            except ValueError, RecursionError:
                 return False
         result.position += 1
         process = f"{link['replica']}/{link['process']}"

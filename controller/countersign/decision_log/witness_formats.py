@@ -107,6 +107,6 @@ def _parse_json_values(
             else:
                 value, position = _DECODER.raw_decode(text, start.start())
             values.append(value)
-    except (ValueError, RecursionError):
+    except ValueError, RecursionError:
         on_unreadable()
     return values

@@ -232,7 +232,7 @@ def decode_review_header(start: bytes, *, is_busy: bool = False) -> Request | No
 def _build_parse_error(body: bytes, error: Exception) -> InvalidReviewError:
     try:
         envelope = _ENVELOPE.decode(body)
-    except (ValueError, RecursionError):
+    except ValueError, RecursionError:
         return InvalidReviewError(
             "The body is not a JSON object: this address only answers AdmissionReviews of a Kubernetes API server."
         )

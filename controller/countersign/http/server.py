@@ -184,7 +184,7 @@ class Connection(HttpToolsProtocol):
         self.client_name = get_common_name(transport.get_extra_info("peercert"))
         super().connection_made(transport)
 
-    def data_received(self, data: bytes) -> None:
+    def data_received(self, data: bytes | memoryview) -> None:
         if self._unread > MAX_UNREAD_BYTES:
             self._close_connection()
             return

@@ -95,7 +95,7 @@ class Api(Protocol):
         timeout: float = 10,
         cached: bool = False,
         first_limit: int | None = None,
-    ) -> AsyncGenerator[ListPage, None]:
+    ) -> AsyncGenerator[ListPage]:
         """List a whole collection page by page.
 
         To save memory, the size of a page in bytes is limited, unless it has only one object.
@@ -129,7 +129,7 @@ class Api(Protocol):
 
     def watch(
         self, path: str, *, resource_version: str, seconds: int, accept: str = "application/json"
-    ) -> AsyncGenerator[JsonObject, None]:
+    ) -> AsyncGenerator[JsonObject]:
         """Yield watch events until the server ends the watch after `seconds`.
 
         An event has the keys "type" and "object", and may be a bookmark. Raises GoneError

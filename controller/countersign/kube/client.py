@@ -128,7 +128,7 @@ class KubernetesApi:
         timeout: float = 10,
         cached: bool = False,
         first_limit: int | None = None,
-    ) -> AsyncGenerator[ListPage, None]:
+    ) -> AsyncGenerator[ListPage]:
         """List a collection in pages.
 
         This follows the Kubernetes API concepts, "Retrieving large results sets in chunks". A page
@@ -201,7 +201,7 @@ class KubernetesApi:
 
     async def watch(
         self, path: str, *, resource_version: str, seconds: int, accept: str = "application/json"
-    ) -> AsyncGenerator[JsonObject, None]:
+    ) -> AsyncGenerator[JsonObject]:
         query = {
             "watch": "true",
             "allowWatchBookmarks": "true",
@@ -306,7 +306,7 @@ class KubernetesApi:
             return
         try:
             self.clock_ahead = self._clock.now() - parsedate_to_datetime(date_header)
-        except (ValueError, TypeError):  # a date without a time zone raises TypeError
+        except ValueError, TypeError:  # a date without a time zone raises TypeError
             return
 
     async def _load_token(self) -> str:
@@ -324,7 +324,7 @@ class KubernetesApi:
 
 async def _read_lines(
     response: aiohttp.ClientResponse, timeout: float
-) -> AsyncGenerator[bytearray, None]:
+) -> AsyncGenerator[bytearray]:
     """Yield the lines of a response, whatever their length. `timeout` applies to each read.
 
     aiohttp only reads lines up to 4 MiB, and the watch event of a large Role is longer.

@@ -8,14 +8,14 @@ import json
 from collections.abc import Iterable, Mapping, Sequence
 from functools import partial
 from json.encoder import encode_basestring_ascii
-from typing import Any, Final, Self, TypeAlias
+from typing import Any, Final, Self
 
 from countersign.kube.errors import UnreadableObjectError
 
-Json: TypeAlias = dict[str, Any]
+type Json = dict[str, Any]
 """A JSON object that we build, and may change."""
 
-JsonObject: TypeAlias = Mapping[str, Any]
+type JsonObject = Mapping[str, Any]
 """A JSON object that we only read."""
 
 ALTERED: Final = "countersign:altered"

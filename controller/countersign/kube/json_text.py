@@ -38,7 +38,7 @@ class JsonText:
         self.end = end
 
     @classmethod
-    def scan(cls, raw: bytes | bytearray) -> "JsonText":
+    def scan(cls, raw: bytes | bytearray) -> JsonText:
         return cls(raw, _blank_strings(raw), 0, len(raw))
 
     def __bytes__(self) -> bytes:
@@ -74,7 +74,7 @@ class JsonText:
         valid = re.compile(_VALID_ESCAPES.encode())
         return bool(valid.fullmatch(self._raw, self.start, self.end))
 
-    def find(self, *path: str) -> "JsonText | None":
+    def find(self, *path: str) -> JsonText | None:
         """The object, list or string at a path of keys, or None."""
         if not path:
             return self
@@ -89,7 +89,7 @@ class JsonText:
                 return self._read_value(found.end()).find(*path[1:])
         return None
 
-    def list_objects(self) -> Iterator["JsonText"]:
+    def list_objects(self) -> Iterator[JsonText]:
         """The objects in this list."""
         position = self.start
         while (start := self._blanked.find(b"{", position, self.end)) >= 0:
@@ -97,7 +97,7 @@ class JsonText:
             yield item
             position = item.end
 
-    def replace(self, parts: Iterable["JsonText"], replacement: bytes) -> "JsonText":
+    def replace(self, parts: Iterable[JsonText], replacement: bytes) -> JsonText:
         """A copy in which these parts are replaced. The replacement must have no string."""
         raw = bytearray()
         blanked = bytearray()
@@ -113,7 +113,7 @@ class JsonText:
     def _count(self, token: bytes) -> int:
         return self._blanked.count(token, self.start, self.end)
 
-    def _read_value(self, start: int) -> "JsonText":
+    def _read_value(self, start: int) -> JsonText:
         """The object, list or string that begins here. If it is not closed, it takes the rest."""
         if self._blanked.startswith(b'"', start):
             end = self._blanked.find(b'"', start + 1, self.end) + 1

@@ -19,7 +19,7 @@ class CelTerm:
     evaluate: Callable[[Mapping[str, Any]], Any]
     """Evaluates the term in Python, given CEL's variables `object`, `oldObject` and `request`."""
 
-    def get_field(self, path: str, default: object = "") -> "CelTerm":
+    def get_field(self, path: str, default: object = "") -> CelTerm:
         """The field at a dotted path, or `default` if it is absent."""
 
         def read_field(scope: Mapping[str, Any]) -> Any:
@@ -32,12 +32,12 @@ class CelTerm:
 
         return CelTerm(f"{self.cel}.?{path}.orValue({make_constant_term(default).cel})", read_field)
 
-    def has_field(self, path: str) -> "CelTerm":
+    def has_field(self, path: str) -> CelTerm:
         return CelTerm(
             f"{self.cel}.?{path}.hasValue()", (~self.get_field(path, None).equals(None)).evaluate
         )
 
-    def get_map_value(self, key: "CelTerm | str") -> "CelTerm":
+    def get_map_value(self, key: CelTerm | str) -> CelTerm:
         """The string under a key of this map, or "" if the key is absent."""
         name = make_constant_term(key)
         return CelTerm(
@@ -45,19 +45,19 @@ class CelTerm:
             lambda scope: self.evaluate(scope).get(name.evaluate(scope), ""),
         )
 
-    def equals(self, other: object) -> "CelTerm":
+    def equals(self, other: object) -> CelTerm:
         right = make_constant_term(other)
         return CelTerm(
             f"{self.cel} == {right.cel}",
             lambda scope: self.evaluate(scope) == right.evaluate(scope),
         )
 
-    def is_less_than(self, other: "CelTerm") -> "CelTerm":
+    def is_less_than(self, other: CelTerm) -> CelTerm:
         return CelTerm(
             f"{self.cel} < {other.cel}", lambda scope: self.evaluate(scope) < other.evaluate(scope)
         )
 
-    def is_in(self, values: "CelTerm | Iterable[str]") -> "CelTerm":
+    def is_in(self, values: CelTerm | Iterable[str]) -> CelTerm:
         """Whether this value is an item of a list, or a key of a map."""
         right = values if isinstance(values, CelTerm) else make_constant_term(sorted(values))
         return CelTerm(
@@ -65,32 +65,32 @@ class CelTerm:
             lambda scope: self.evaluate(scope) in right.evaluate(scope),
         )
 
-    def starts_with(self, *prefixes: str) -> "CelTerm":
+    def starts_with(self, *prefixes: str) -> CelTerm:
         return CelTerm(
             f"{quote_string_list(prefixes)}.exists(p, {self.cel}.startsWith(p))",
             lambda scope: self.evaluate(scope).startswith(prefixes),
         )
 
-    def matches(self, pattern: str) -> "CelTerm":
+    def matches(self, pattern: str) -> CelTerm:
         """Whether the whole text matches. The pattern must mean the same in RE2 and in Python."""
         return CelTerm(
             f"{self.cel}.matches({quote_string(f'^({pattern})$')})",
             lambda scope: re.fullmatch(pattern, self.evaluate(scope)) is not None,
         )
 
-    def lower_ascii(self) -> "CelTerm":
+    def lower_ascii(self) -> CelTerm:
         # Unlike `str.lower`, `bytes.lower` changes only ASCII letters.
         return CelTerm(
             f"{self.cel}.lowerAscii()", lambda scope: self.evaluate(scope).encode().lower().decode()
         )
 
-    def take_text_before(self, separator: str) -> "CelTerm":
+    def take_text_before(self, separator: str) -> CelTerm:
         return CelTerm(
             f"{self.cel}.split({quote_string(separator)})[0]",
             lambda scope: self.evaluate(scope).partition(separator)[0],
         )
 
-    def exists(self, name: str, test: Callable[["CelTerm"], "CelTerm"]) -> "CelTerm":
+    def exists(self, name: str, test: Callable[[CelTerm], CelTerm]) -> CelTerm:
         """Whether any item of this list, or any key of this map, passes the test.
 
         The variable `name` must differ from the variables of enclosing expressions.
@@ -104,8 +104,8 @@ class CelTerm:
         )
 
     def bind_to_cel_variable(
-        self, name: str, build_expression: Callable[["CelTerm"], "CelTerm"]
-    ) -> "CelTerm":
+        self, name: str, build_expression: Callable[[CelTerm], CelTerm]
+    ) -> CelTerm:
         """Bind this value to a variable, and return the condition that `build_expression` builds.
 
         That condition can use the value several times without repeating its CEL text.
@@ -115,30 +115,30 @@ class CelTerm:
             name, build_expression
         )
 
-    def if_else(self, if_true: object, if_false: object) -> "CelTerm":
+    def if_else(self, if_true: object, if_false: object) -> CelTerm:
         one, other = make_constant_term(if_true), make_constant_term(if_false)
         return CelTerm(
             f"({self.cel} ? {one.cel} : {other.cel})",
             lambda scope: (one if self.evaluate(scope) else other).evaluate(scope),
         )
 
-    def __add__(self, other: object) -> "CelTerm":
+    def __add__(self, other: object) -> CelTerm:
         right = make_constant_term(other)
         return CelTerm(
             f"({self.cel} + {right.cel})",
             lambda scope: self.evaluate(scope) + right.evaluate(scope),
         )
 
-    def __and__(self, other: "CelTerm") -> "CelTerm":
+    def __and__(self, other: CelTerm) -> CelTerm:
         return CelTerm(
             f"{self.cel} && {other.cel}",
             lambda scope: self.evaluate(scope) and other.evaluate(scope),
         )
 
-    def __or__(self, other: "CelTerm") -> "CelTerm":
+    def __or__(self, other: CelTerm) -> CelTerm:
         return join_terms_with_or(self, other)
 
-    def __invert__(self) -> "CelTerm":
+    def __invert__(self) -> CelTerm:
         return CelTerm(f"!({self.cel})", lambda scope: not self.evaluate(scope))
 
 

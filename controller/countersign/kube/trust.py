@@ -6,7 +6,7 @@ import ssl
 def allow_legacy_ca_certificates(context: ssl.SSLContext) -> ssl.SSLContext:
     """Make the context also accept CA certificates without key identifiers, and return it.
 
-    Python 3.13 and newer require these identifiers, but the CAs of older clusters lack them.
+    Python requires these identifiers, but the CAs of older clusters lack them.
 
     https://github.com/kubernetes-client/python/issues/2394
     """

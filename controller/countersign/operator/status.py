@@ -123,7 +123,7 @@ class StatusWriter:
                 f"{API_ROOT}/{status_update.plural}/{meta.name}/status", body
             )
         # The object was deleted, recreated under the same name, or changed concurrently.
-        except (NotFoundError, ConflictError):
+        except NotFoundError, ConflictError:
             self._cache_status(status_update.plural, meta.name, meta.uid, old)
             return False
         except ApiError as error:

@@ -45,5 +45,5 @@ def _measure_leading_json_value(text: str) -> int:
     """The length of the JSON value with which the text begins; 0 if there is none."""
     try:
         return json.JSONDecoder().raw_decode(text)[1]
-    except (ValueError, RecursionError):
+    except ValueError, RecursionError:
         return 0

@@ -1,7 +1,7 @@
 """Text with emphasis, which the terminal, the web UI and notifications each render in their way."""
 
 from collections.abc import Sequence
-from typing import NamedTuple, TypeAlias
+from typing import NamedTuple
 
 
 class Alert(str):
@@ -32,7 +32,7 @@ class Muted(str):
     __slots__ = ()
 
 
-Line: TypeAlias = tuple[str, ...]
+type Line = tuple[str, ...]
 """Parts that are joined without spaces."""
 
 

@@ -3,7 +3,7 @@
 from collections.abc import Callable, Mapping, Sequence
 from dataclasses import dataclass
 from functools import partial
-from typing import Final, TypeAlias
+from typing import Final
 
 from countersign.cache.views import Watches
 from countersign.kube.document import JsonObject, get_name, get_namespace
@@ -39,7 +39,7 @@ class BindingChange:
     new: Binding | None
 
 
-RbacChange: TypeAlias = RoleChange | BindingChange
+type RbacChange = RoleChange | BindingChange
 
 
 class RbacCache:

@@ -8,7 +8,7 @@ webhooks, those of clouds) do not count here.
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
-from typing import Final, TypeAlias
+from typing import Final
 
 from countersign.presentation.printable import sanitize_line
 
@@ -96,7 +96,7 @@ class PermissionScope:
     """Whether the permission may cover only some objects, whose names are not known."""
 
 
-Roles: TypeAlias = Mapping[RoleRef, Sequence[PolicyRule]]
+type Roles = Mapping[RoleRef, Sequence[PolicyRule]]
 
 
 class Rbac:

@@ -2,7 +2,7 @@
 
 import asyncio
 from collections.abc import Callable, Sequence
-from typing import Generic, Protocol, TypeVar
+from typing import Protocol
 
 from countersign.rbac.cache import RbacCache, RbacChange
 from countersign.rbac.evaluate import Binding, Roles
@@ -13,10 +13,7 @@ class RbacIndex(Protocol):
         """Apply an RBAC change, and return whether the index's results may have changed."""
 
 
-T = TypeVar("T", bound=RbacIndex)
-
-
-class RbacIndexCache(Generic[T]):
+class RbacIndexCache[T: RbacIndex]:
     """Builds an RBAC index on first use, and then updates it incrementally.
 
     It calls `on_change` for each RBAC change that may affect the index, and for every change while

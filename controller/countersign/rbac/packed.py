@@ -7,15 +7,13 @@ import json
 import zlib
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import dataclass
-from typing import Any, Final, TypeVar
-
-T = TypeVar("T")
+from typing import Any, Final
 
 _MAX_UNPACKED_CHARACTERS: Final = 1024
 
 
 @dataclass(frozen=True, slots=True)
-class Packed(Sequence[T]):
+class Packed[T](Sequence[T]):
     """Builds its items anew for each iteration, one at a time."""
 
     compressed_lines: bytes
@@ -33,7 +31,7 @@ class Packed(Sequence[T]):
         return tuple(self)[index]
 
 
-def pack_if_long(values: Iterable[object], build: Callable[[Any], T]) -> Sequence[T]:
+def pack_if_long[T](values: Iterable[object], build: Callable[[Any], T]) -> Sequence[T]:
     """Return `build(value)` for each distinct JSON value, as a tuple if they are short."""
     lines = dict.fromkeys(map(json.dumps, values))
     if sum(map(len, lines)) <= _MAX_UNPACKED_CHARACTERS:

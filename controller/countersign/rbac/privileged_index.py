@@ -13,7 +13,7 @@ from bisect import bisect_left, insort
 from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 from functools import cache, lru_cache
-from typing import Final, TypeVar
+from typing import Final
 
 from countersign.api.types import GroupResource
 from countersign.decision.identify import ActorDirectory, Agent
@@ -37,8 +37,6 @@ from countersign.rbac.privileged_accounts import (
     rank_privilege_by_severity,
 )
 
-K = TypeVar("K")
-V = TypeVar("V")
 _AccountsByNamespace = Mapping[str, Sequence[NamespacedName]]
 
 # A webhook replica may not query the index for days. Above this many invalidated namespaces, the
@@ -369,7 +367,7 @@ def _get_subject_namespaces(binding: Binding) -> set[str]:
     return {namespace for namespace, _ in list_bound_service_accounts(binding)}
 
 
-def _discard_from_index(index: dict[K, set[V]], key: K, value: V) -> None:
+def _discard_from_index[K, V](index: dict[K, set[V]], key: K, value: V) -> None:
     """Remove the value, and the key too if its set is then empty.
 
     Otherwise every namespace that ever existed would use memory.

@@ -8,7 +8,7 @@ import hashlib
 import json
 import re
 from collections.abc import Iterator, Mapping, Sequence
-from typing import Any, Final, TypeAlias
+from typing import Any, Final
 
 from countersign.api.digests import has_countersign_prefix
 from countersign.api.types import OwnedWorkload
@@ -41,7 +41,7 @@ _LAST_APPLIED_ANNOTATIONS: Final = (
 The digest of a creation or update covers them, but they are too long to show in a diff line.
 """
 
-_Path: TypeAlias = tuple[str, ...]
+type _Path = tuple[str, ...]
 
 
 class _DisplayText(str):

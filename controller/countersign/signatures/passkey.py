@@ -36,7 +36,7 @@ def read_client_data(reader: SshWireReader, host: str) -> bytes:
         raise WireFault("the passkey signed WebAuthn extensions, which are not supported")
     try:
         fields = json.loads(document, object_pairs_hook=_reject_duplicate_fields)
-    except (ValueError, RecursionError):
+    except ValueError, RecursionError:
         raise WireFault("what the browser signed is not JSON") from None
     if (
         not isinstance(fields, dict)

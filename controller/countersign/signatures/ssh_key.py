@@ -11,7 +11,7 @@ from collections.abc import Callable, Mapping
 from dataclasses import dataclass
 from enum import StrEnum
 from functools import lru_cache, partial
-from typing import Final, NoReturn, TypeAlias
+from typing import Final, NoReturn
 
 from cryptography.exceptions import UnsupportedAlgorithm
 from cryptography.hazmat.primitives.asymmetric import ec
@@ -87,7 +87,7 @@ class PublicKey:
         return "SHA256:" + b64encode(hashlib.sha256(self.blob).digest()).decode("ascii").rstrip("=")
 
 
-Verifier: TypeAlias = Ed25519PublicKey | ec.EllipticCurvePublicKey | RSAPublicKey
+type Verifier = Ed25519PublicKey | ec.EllipticCurvePublicKey | RSAPublicKey
 
 
 @dataclass(frozen=True, slots=True)
@@ -193,7 +193,7 @@ def _check_key_type_supported(key_type: str) -> None:
 
 # --- One parser for each key type. Each advances the reader past the bytes that it consumed.
 
-_ParsedKey: TypeAlias = tuple[Verifier, bytes | None]
+type _ParsedKey = tuple[Verifier, bytes | None]
 
 
 def _read_ed25519(reader: SshWireReader) -> _ParsedKey:

@@ -41,7 +41,7 @@ class Act:
     requester_key: str
 
     @classmethod
-    def from_request(cls, request: ChangeRequest) -> "Act":
+    def from_request(cls, request: ChangeRequest) -> Act:
         return cls(
             request.cluster.uid,
             request.operation,

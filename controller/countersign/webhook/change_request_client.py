@@ -86,7 +86,7 @@ class ApiChangeRequestStore:
         """
         try:
             return parse_change_request(await self._api.get(f"{_PATH}/{name}", timeout=timeout))
-        except (NotFoundError, MalformedObjectError):
+        except NotFoundError, MalformedObjectError:
             return None
         except ApiError as error:
             raise CannotDecideError(f"the change request could not be read ({error}).") from error

@@ -69,4 +69,4 @@ def test_every_denial_reason_has_a_test_case():
 
 
 def test_authorizer_result_type_cannot_express_an_allow():
-    assert get_args(Opinion) == (DenyOpinion, NoOpinion)
+    assert get_args(Opinion.__value__) == (DenyOpinion, NoOpinion)

@@ -56,7 +56,7 @@ class WebUiSite:
         self.loop = asyncio.new_event_loop()
 
     @contextmanager
-    def running(self) -> Iterator["WebUiSite"]:
+    def running(self) -> Iterator[WebUiSite]:
         thread = Thread(
             target=self.loop.run_until_complete, args=(self.web.serve(sockets=self.listening),)
         )

@@ -32,7 +32,7 @@ def one(data: bytes) -> str:
     stored = _parse_independently(data)
     try:
         [listed] = parse_api_json(b'{"items":[%s]}' % data)["items"]
-    except (ValueError, KeyError):
+    except ValueError, KeyError:
         if stored is not None:
             raise
         return "refused: no JSON object"
@@ -72,7 +72,7 @@ def _parse_independently(data: bytes) -> dict[str, Any] | None:
     try:
         text = data.decode(errors="surrogateescape")
         tree = json.loads(text, object_pairs_hook=build_object, parse_constant=int)
-    except (ValueError, RecursionError):
+    except ValueError, RecursionError:
         return None
     finally:
         sys.setrecursionlimit(limit)

@@ -26,7 +26,7 @@ def mutate(data: bytes, limit: int, seed: int) -> bytes | None:
     """
     try:
         tree = json.loads(data)
-    except (ValueError, RecursionError):
+    except ValueError, RecursionError:
         return None
     chance = random.Random(seed)
     for _ in range(chance.randint(1, 3)):

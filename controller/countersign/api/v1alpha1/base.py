@@ -9,7 +9,7 @@ Strings and lists have a maximum length, which the API server needs to bound the
 from collections.abc import Mapping
 from dataclasses import dataclass, field
 from datetime import datetime, timedelta
-from typing import Annotated, Any, Final, Literal, TypeVar
+from typing import Annotated, Any, Final, Literal
 
 from pydantic import (
     BaseModel,
@@ -253,11 +253,9 @@ class Kind:
         return f"{self.plural}.{GROUP}"
 
 
-SpecT = TypeVar("SpecT", bound=Closed)
-ModelT = TypeVar("ModelT", bound=BaseModel)
-
-
-def parse_meta_and_spec(kind: Kind, model: type[SpecT], obj: JsonObject) -> tuple[Meta, SpecT]:
+def parse_meta_and_spec[SpecT: Closed](
+    kind: Kind, model: type[SpecT], obj: JsonObject
+) -> tuple[Meta, SpecT]:
     """Parse the metadata and spec of one of Countersign's custom resources.
 
     Raises MalformedObjectError.
@@ -304,7 +302,7 @@ def _check_type_meta(obj: JsonObject, kind: str, api_version: str, resource: str
         )
 
 
-def _parse_field(
+def _parse_field[ModelT: BaseModel](
     obj: JsonObject, name: str, model: type[ModelT], description: str, *, plural: str = ""
 ) -> ModelT:
     """Parse a top-level field. Raises MalformedObjectError.

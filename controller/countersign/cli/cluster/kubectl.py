@@ -19,7 +19,7 @@ from contextlib import AbstractContextManager, contextmanager, nullcontext, supp
 from functools import cached_property, partial
 from http import HTTPStatus
 from threading import BoundedSemaphore, Lock, Thread
-from typing import TYPE_CHECKING, Any, Final, Protocol, TypeVar, cast
+from typing import TYPE_CHECKING, Any, Final, Protocol, cast
 from urllib.parse import parse_qs, unquote, urlencode
 
 from countersign.api.names import API_ROOT, GROUP
@@ -56,7 +56,6 @@ _POLICY_WARNING: Final = re.compile(
 )
 """What Kubernetes writes before a warning of our admission policies, although nothing has failed."""
 _SECONDS: Final = {"h": 3600, "m": 60, "s": 1, "": 1, "ms": 1e-3, "us": 1e-6, "ns": 1e-9}
-_T = TypeVar("_T")
 
 
 class KubectlError(CountersignError):
@@ -147,14 +146,14 @@ class KubectlClient(Hashable, Protocol):
 
     def with_kubeconfig(
         self, kubeconfig: str, removed_variables: Collection[str] = ()
-    ) -> "KubectlClient":
+    ) -> KubectlClient:
         """Return a client that uses only the credentials in this kubeconfig.
 
         The user's kuberc defaults apply to it, but the flags of this client do not. It removes
         `removed_variables` from kubectl's environment.
         """
 
-    def without_stdin(self) -> "KubectlClient":
+    def without_stdin(self) -> KubectlClient:
         """Returns a client that never reads stdin, because another program owns the terminal."""
 
 
@@ -241,7 +240,7 @@ class Kubectl:
                 return None
             raise
 
-    def _start_proxy(self) -> "KubectlProxy | None":
+    def _start_proxy(self) -> KubectlProxy | None:
         from countersign.cli.cluster.kubectl_proxy import KubectlProxy, ProxyUnavailableError  # noqa: PLC0415  # Imported lazily for a fast start
 
         command = self.build_command_line()
@@ -317,9 +316,7 @@ class Kubectl:
         ).split(os.pathsep)
         return list(filter(None, files))
 
-    def with_kubeconfig(
-        self, kubeconfig: str, removed_variables: Collection[str] = ()
-    ) -> "Kubectl":
+    def with_kubeconfig(self, kubeconfig: str, removed_variables: Collection[str] = ()) -> Kubectl:
         return Kubectl(
             [f"--kubeconfig={kubeconfig}"],
             defaults=True,
@@ -327,7 +324,7 @@ class Kubectl:
             removed_variables=removed_variables,
         )
 
-    def without_stdin(self) -> "Kubectl":
+    def without_stdin(self) -> Kubectl:
         return Kubectl(self.flags, keyboard=False, retry_pauses=self._retry_pauses)
 
     def build_command_line(self, *arguments: str) -> list[str]:
@@ -372,7 +369,7 @@ class Kubectl:
             self._has_started = True
         return self._retry(run)
 
-    def _retry(self, call: Callable[[], _T]) -> _T:
+    def _retry[T](self, call: Callable[[], T]) -> T:
         retries = 0
         deadline = time.monotonic() + RETRY_SECONDS
         while True:

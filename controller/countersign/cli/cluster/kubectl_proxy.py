@@ -244,7 +244,7 @@ class KubectlProxy:
             connection.close()
 
 
-def _forward_prompts(stderr: "BufferedReader") -> None:
+def _forward_prompts(stderr: BufferedReader) -> None:
     """Shows what a login program prints, such as a device code."""
     with stderr, suppress(OSError):
         while printed := stderr.read1():

@@ -144,7 +144,7 @@ def reviewer_command(arguments: Sequence[str]) -> int:
     return apply_or_print_manifests(options, documents)
 
 
-def renew_passkeys(name: str, existing_reviewer: JsonObject, expiry: "KeyExpiry") -> Json:
+def renew_passkeys(name: str, existing_reviewer: JsonObject, expiry: KeyExpiry) -> Json:
     """Returns a Reviewer manifest that extends the expiry of the reviewer's passkeys.
 
     Raises CountersignError if there are none.
@@ -188,7 +188,7 @@ def build_reviewer_manifests(
     teams: Sequence[str],
     existing_reviewer: JsonObject,
     terminal: Terminal,
-    expiry: "KeyExpiry",
+    expiry: KeyExpiry,
     *,
     as_confirmation_keys: bool = False,
     with_binding: bool = True,
@@ -242,7 +242,7 @@ def replace_reviewer_keys(
     key_source: str,
     existing_reviewer: JsonObject,
     terminal: Terminal,
-    expiry: "KeyExpiry",
+    expiry: KeyExpiry,
 ) -> Json:
     """Returns a manifest for the existing Reviewer with only the keys from `key_source`.
 
@@ -298,7 +298,7 @@ def is_reviewer_username(name: str, reviewer: JsonObject) -> bool:
     return casefold_username(name) in map(casefold_username, read_reviewer(reviewer).usernames)
 
 
-def _load_public_keys(key_source: str, terminal: Terminal) -> Sequence["FoundKey"]:
+def _load_public_keys(key_source: str, terminal: Terminal) -> Sequence[FoundKey]:
     """Loads the keys from `key_source`, and prints their fingerprints. Raises CountersignError."""
     from countersign.cli.registering.public_keys import load_public_keys  # noqa: PLC0415  # Imported lazily: cryptography and ssl are slow to load
 

@@ -174,7 +174,7 @@ def _fetch_completion_names_from_cluster(
         with redirect_stderr(io.StringIO()):
             options, _ = build_command_parser("", "", add_help=False).parse_known_args(typed_words)
         return name_source(build_kubectl(options, pin=False))  # It saves a kubectl process.
-    except (CountersignError, SystemExit):
+    except CountersignError, SystemExit:
         return []
 
 

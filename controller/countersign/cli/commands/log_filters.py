@@ -73,7 +73,7 @@ def _parse_time_argument(value: str, added_to_date: timedelta) -> datetime:
         if len(value) == len("2026-10-01"):
             time += added_to_date
         return time.replace(tzinfo=time.tzinfo or UTC).astimezone(UTC)
-    except (ValueError, OverflowError, argparse.ArgumentTypeError):
+    except ValueError, OverflowError, argparse.ArgumentTypeError:
         raise argparse.ArgumentTypeError(
             f"{value!a} is not a duration, a date or a time: use a value such as 24h, 7d, 2026-10-01 or 2026-10-01T08:00"
         ) from None

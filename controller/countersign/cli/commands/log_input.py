@@ -8,7 +8,7 @@ from collections.abc import Callable, Generator, Iterable, Iterator, Sequence
 from contextlib import closing
 from io import BufferedReader
 from pathlib import Path
-from typing import Any, BinaryIO, Final, TypeVar
+from typing import Any, BinaryIO, Final
 
 from countersign.cli.arguments import build_command_parser
 from countersign.cli.console.program_name import get_program_name
@@ -23,8 +23,6 @@ from countersign.kube.errors import CountersignError
 
 _PROGRESS_DELAY_SECONDS: Final = 2.0
 """Progress is shown once reading has taken this many seconds."""
-
-T = TypeVar("T")
 
 
 def build_log_parser(name: str, description: str, examples: str = "") -> argparse.ArgumentParser:
@@ -74,7 +72,7 @@ def read_logs(
                 raise
 
 
-def read_log(
+def read_log[T](
     file: str,
     process_entries: Callable[[Iterable[str]], T],
     *,
@@ -108,14 +106,14 @@ def read_log(
             raise MixedFormatsError(f"Not all records in {name} can be read. {error}") from None
 
 
-def _read_entries(stream: BufferedReader, file: str) -> Generator[str, None, None]:
+def _read_entries(stream: BufferedReader, file: str) -> Generator[str]:
     """Raises CountersignError."""
     try:
         with open_log_as_text(stream, file) as text:
             yield from read_log_entries(text)
     except CountersignError:
         raise
-    except (EndlessLineError, MemoryError):
+    except EndlessLineError, MemoryError:
         raise CountersignError(
             f"{file} has a line that is too long to read. Export the log with one record on each line."
         ) from None

@@ -127,7 +127,7 @@ def _add_flags(parser: argparse.ArgumentParser) -> None:
     parser.add_argument("--dry-run", choices=("client",), help="show the plan and change nothing")
 
 
-def _require_rbac(cluster: KubectlClient) -> "RbacObjects":
+def _require_rbac(cluster: KubectlClient) -> RbacObjects:
     from countersign.cli.cluster.access import fetch_rbac  # noqa: PLC0415  # Imported lazily: `--help` does not need the schemas
 
     rbac = fetch_rbac(cluster)
@@ -138,7 +138,7 @@ def _require_rbac(cluster: KubectlClient) -> "RbacObjects":
     return rbac
 
 
-def _run_plan(cluster: KubectlClient, plan: "RemovalPlan", options: argparse.Namespace) -> int:
+def _run_plan(cluster: KubectlClient, plan: RemovalPlan, options: argparse.Namespace) -> int:
     """Shows the plan, asks for confirmation, and runs its steps.
 
     It stops at the first failure, so that no agent is unregistered while its credentials work.
@@ -164,13 +164,13 @@ def _run_plan(cluster: KubectlClient, plan: "RemovalPlan", options: argparse.Nam
     return 0
 
 
-def _describe_step(step: "Step") -> str:
+def _describe_step(step: Step) -> str:
     if step.subjects:
         return f"Remove {format_subjects(step.subjects)} from {format_object(step.document)}"
     return f"Delete {format_object(step.document)}"
 
 
-def _run_step(cluster: KubectlClient, step: "Step") -> None:
+def _run_step(cluster: KubectlClient, step: Step) -> None:
     document = step.document
     target = [derive_resource_name(document), get_name(document)]
     if namespace := get_namespace(document):

@@ -113,7 +113,7 @@ class ReportRow:
     @classmethod
     def from_changes(
         cls, requester: str, environments: str, changes: Sequence[ReportedChange]
-    ) -> "ReportRow":
+    ) -> ReportRow:
         took = [
             (case.signed_at - case.requested_at).total_seconds()
             for case in changes

@@ -11,7 +11,7 @@ from dataclasses import dataclass
 from datetime import datetime, timedelta
 from http.client import HTTPException
 from time import monotonic
-from typing import Final, NamedTuple, Self, TypeAlias
+from typing import Final, NamedTuple, Self
 from urllib.error import HTTPError
 from urllib.request import (
     HTTPDefaultErrorHandler,
@@ -35,7 +35,7 @@ _KEY_DATA: Final = re.compile(r"\sAAAA[A-Za-z0-9+/]{60}")
 DEFAULT_PASSKEY_LIFETIME: Final = timedelta(days=90)
 
 
-FoundKey: TypeAlias = tuple[str, PublicKey]
+type FoundKey = tuple[str, PublicKey]
 """A public key's comment, and the key."""
 
 

@@ -2,7 +2,7 @@
 
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from shlex import quote
-from typing import Final, TypeVar
+from typing import Final
 
 from countersign.api.names import GROUP
 from countersign.cli.cluster.kubectl import KubectlClient, list_countersign_objects
@@ -22,9 +22,6 @@ REVIEWERS: Final = f"reviewers.{GROUP}"
 _IS_OPEN: Final = "status.outcome!=Executed,status.outcome!=Expired,status.outcome!=Rejected"
 GET_OPEN_REQUESTS: Final = ("get", CHANGE_REQUESTS, f"--field-selector={_IS_OPEN}")
 """The kubectl arguments that list the change requests which can still be approved or used."""
-
-
-_Acted = TypeVar("_Acted")
 
 
 class NoKeyError(CountersignError):
@@ -87,8 +84,8 @@ def find_change_requests(
             yield matching[0]
 
 
-def process_each_request(
-    requests: Iterable[_Acted | CountersignError], action: Callable[[_Acted], int]
+def process_each_request[T](
+    requests: Iterable[T | CountersignError], action: Callable[[T], int]
 ) -> int:
     """Runs the action on each request, and continues after errors. Returns the highest exit status.
 
@@ -100,7 +97,7 @@ def process_each_request(
             if isinstance(each, CountersignError):
                 raise each
             worst = max(worst, action(each))
-        except (NoTerminalError, NoKeyError):
+        except NoTerminalError, NoKeyError:
             raise
         except CountersignError as error:
             print_error(error)

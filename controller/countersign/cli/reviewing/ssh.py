@@ -140,7 +140,7 @@ def _build_ssh_config_flags() -> Sequence[str]:
 
         if Path(pwd.getpwuid(os.getuid()).pw_dir) == Path.home():
             return ()
-    except (ImportError, KeyError):
+    except ImportError, KeyError:
         return ()
     file = Path.home() / ".ssh/config"
     return ("-F", str(file) if _is_file(file) else "none")
@@ -303,7 +303,7 @@ def _run_ssh_keygen_sign(
     return ""
 
 
-def _terminate_ssh_keygen(keygen: "subprocess.Popen[bytes]") -> None:
+def _terminate_ssh_keygen(keygen: subprocess.Popen[bytes]) -> None:
     """End it gracefully, so that it turns the terminal's echo back on.
 
     A signal that arrives just before it reads the passphrase does not end that read, so repeat it.

@@ -298,7 +298,7 @@ class _SignalForwarder:
         else:
             self._child.send_signal(signal_number)
 
-    def attach_child(self, child: "subprocess.Popen[bytes]") -> None:
+    def attach_child(self, child: subprocess.Popen[bytes]) -> None:
         self._child = child
         for number in self._early:
             child.send_signal(number)

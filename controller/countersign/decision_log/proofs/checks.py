@@ -33,7 +33,7 @@ def check_proof(
         namespace = get_ssh_signature_namespace(
             ReviewerVerdict(verdict), covers_several_requests="list" in proof
         )
-    except (ValueError, InvalidSshSignatureError):
+    except ValueError, InvalidSshSignatureError:
         raise InvalidProofError("its statement, signature or verdict cannot be read") from None
     if request_name not in act.list_request_names(round_number):
         raise InvalidProofError("its statement is that of another change request")

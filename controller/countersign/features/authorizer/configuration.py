@@ -45,7 +45,7 @@ class AuthorizerEndpoint:
     server_name: str = ""
 
     @classmethod
-    def from_service(cls, cluster_ip: str, namespace: str) -> "AuthorizerEndpoint":
+    def from_service(cls, cluster_ip: str, namespace: str) -> AuthorizerEndpoint:
         """Returns the endpoint at the Service's cluster IP.
 
         It uses the IP because control plane hosts cannot resolve cluster DNS names.
@@ -54,7 +54,7 @@ class AuthorizerEndpoint:
         return cls(f"https://{host}/authorize", f"countersign-webhook.{namespace}.svc")
 
     @classmethod
-    def from_webhook_url(cls, webhook_url: str) -> "AuthorizerEndpoint":
+    def from_webhook_url(cls, webhook_url: str) -> AuthorizerEndpoint:
         """The endpoint on the same server as `webhook_url` (https://HOST:PORT/validate)."""
         return cls(f"https://{urlsplit(webhook_url).netloc}/authorize")
 

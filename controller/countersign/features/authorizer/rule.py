@@ -12,7 +12,6 @@ there too.
 """
 
 from dataclasses import dataclass
-from typing import TypeAlias
 
 from countersign.api.history import get_history_namespace
 from countersign.decision.identify import Actor, Agent
@@ -62,7 +61,7 @@ class NoOpinion:
     ground: AuthorizerReason
 
 
-Opinion: TypeAlias = DenyOpinion | NoOpinion
+type Opinion = DenyOpinion | NoOpinion
 
 
 def authorize(resource_attributes: ResourceAttributes, actor: Actor, our_namespace: str) -> Opinion:

@@ -124,7 +124,7 @@ def fetch_agent_credential(request: CredentialRequest) -> tuple[str, Json]:
         raise NoCredentialError(
             f"This agent is not registered in the cluster, or the credentials no longer match its AgentIdentity. {_SETUP_HINT}"
         ) from None
-    except (OSError, ValueError):
+    except OSError, ValueError:
         raise NoCredentialError(_LOG_IN_HINT) from None
 
 

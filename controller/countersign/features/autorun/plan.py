@@ -63,7 +63,7 @@ def load_saved_autorun_state() -> AutorunRecord:
                 },
             }
         )
-    except (ValueError, TypeError, AttributeError):
+    except ValueError, TypeError, AttributeError:
         raise CountersignError(
             f"{abbreviate_home_path(file)} is damaged, or a newer plugin wrote it. Delete it, then run autorun again."
         ) from None
@@ -76,7 +76,7 @@ def read_file_if_exists(file: Path) -> str | None:
     """
     try:
         return file.read_bytes().decode(errors="surrogateescape")
-    except (FileNotFoundError, NotADirectoryError):
+    except FileNotFoundError, NotADirectoryError:
         return None
     except OSError as error:
         raise CountersignError(

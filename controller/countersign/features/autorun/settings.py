@@ -48,7 +48,7 @@ class ToolSettings:
             found = found[key]
         return found
 
-    def with_values(self, values: _Changes) -> "ToolSettings":
+    def with_values(self, values: _Changes) -> ToolSettings:
         """Return a copy of the settings with these values set. None removes a key."""
         values = {keys: value for keys, value in values.items() if self.get(keys) != value}
         # If all lines end with CRLF, edit the text with LF, and convert it back afterwards.

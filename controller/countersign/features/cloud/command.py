@@ -212,7 +212,7 @@ def _find_approval_free_cloud_accounts(
     account: CloudAccount,
     folder: Path,
     terminal: Terminal,
-) -> list["CloudTokenRefresher"]:
+) -> list[CloudTokenRefresher]:
     """The cloud accounts of the same namespace and cloud provider that require no approval."""
     signed = {str(each) for each in registered_accounts if not each.unsigned}
     return [
@@ -227,7 +227,7 @@ def _find_approval_free_cloud_accounts(
 def _read_what_command_will_do(
     command: Sequence[str],
     environment: Mapping[str, str],
-    plan_reading_credentials: Sequence["CloudTokenRefresher"],
+    plan_reading_credentials: Sequence[CloudTokenRefresher],
 ) -> Intent:
     """Returns the command's intent, which reviewers will see.
 
@@ -391,7 +391,7 @@ class CloudTokenRefresher:
         answer, whole = self._send_token_request(cluster), self.folder / "next"
         try:
             token = json.loads(answer)["status"]["token"]
-        except (ValueError, LookupError, TypeError):
+        except ValueError, LookupError, TypeError:
             raise KubectlError(
                 "The API server's response contains no token. Try again; if the error persists, tell the platform team."
             ) from None

@@ -74,7 +74,7 @@ class AppriseSender:
             )
         )
 
-    def _build_apprise_service(self, url: str) -> "NotifyBase | None":
+    def _build_apprise_service(self, url: str) -> NotifyBase | None:
         from apprise import Apprise, AppriseAsset, OverflowMode  # noqa: PLC0415  # Imported lazily: needed only if an address is configured
 
         asset = AppriseAsset(
@@ -94,7 +94,7 @@ class AppriseSender:
         return service
 
 
-def _is_teams(service: "NotifyBase") -> bool:
+def _is_teams(service: NotifyBase) -> bool:
     from apprise.plugins.workflows import NotifyWorkflows  # noqa: PLC0415  # Imported lazily: needed only if an address is configured
 
     return isinstance(service, NotifyWorkflows)
@@ -125,7 +125,7 @@ def _has_unescaped_credentials(url: str, host: str | None) -> bool:
     return cut is not None and cut["host"] != host and not _MAIL_URL_WITH_PORT.match(url)
 
 
-def _redact_url_secrets(text: str, url: str, service: "NotifyBase") -> str:
+def _redact_url_secrets(text: str, url: str, service: NotifyBase) -> str:
     """Removes from the text every part of the URL that apprise itself masks."""
     redacted_url = service.url(privacy=True)  # type: ignore[no-untyped-call]  # apprise has no type annotation for this method
     for part in re.findall(r"[^\s/:@?&=,]{4,}", url):

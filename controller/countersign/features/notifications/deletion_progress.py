@@ -71,6 +71,6 @@ def parse_progress(text: str) -> DeletionProgress:
         }
         rounds = {key: int(number) for key, number in get_mapping(stored, "rounds").items()}
         return DeletionProgress(addresses, rounds, int(stored["lastRound"]))
-    except (ValueError, KeyError, TypeError):
+    except ValueError, KeyError, TypeError:
         _log.warning("the list of announced deletions is damaged, so only new ones are announced")
         return DeletionProgress()

@@ -62,7 +62,7 @@ class _UrlSendState:
 
     next_send_at: datetime
     failures: int = 0
-    sending: "Future[str] | None" = None
+    sending: Future[str] | None = None
     batch: Sequence[Delivery] = ()
 
 
@@ -149,7 +149,7 @@ class Outbox:
         return batches
 
     def _process_send_result(
-        self, url: str, send_state: _UrlSendState, send_future: "Future[str]", now: datetime
+        self, url: str, send_state: _UrlSendState, send_future: Future[str], now: datetime
     ) -> None:
         error = send_future.exception()
         # Use only the exception's type, because its message might contain a password.

@@ -7,7 +7,7 @@ sign in.
 from collections.abc import Collection, Iterator, Sequence
 from datetime import datetime
 from functools import lru_cache
-from typing import Final, NamedTuple, TypeVar
+from typing import Final, NamedTuple
 
 from countersign.api.outcomes import Outcome
 from countersign.api.retention import Retention
@@ -23,8 +23,6 @@ from countersign.presentation.request_view import (
 )
 from countersign.presentation.titles import format_title
 from countersign.signatures.ssh_key import InvalidKeyError, PublicKey, parse_public_key
-
-T = TypeVar("T")
 
 _MAX_CHANGE_LINES: Final = 2
 """How many lines of a change are cached for the inbox."""
@@ -256,6 +254,6 @@ def _drop_fields_not_shown_in_inbox(request: RequestView) -> RequestView:
 
 
 @lru_cache(maxsize=4096)
-def _intern_value(value: T) -> T:
+def _intern_value[T](value: T) -> T:
     """Return one shared instance for equal values, to save memory."""
     return value

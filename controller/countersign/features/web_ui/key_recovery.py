@@ -41,7 +41,7 @@ def recover_public_keys(assertion: PasskeyAssertion) -> Sequence[bytes]:
         )
         theirs = _decompress_point(chosen).public_numbers()
         return [_add_points(ours, theirs.x, y) for y in (theirs.y, _PRIME - theirs.y)]
-    except (ValueError, OverflowError):
+    except ValueError, OverflowError:
         return []
 
 

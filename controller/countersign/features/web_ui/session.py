@@ -139,6 +139,6 @@ def _build_sshsig_if_assertion_valid(
     try:
         armored = armor_passkey_signature(key, signature_namespace, assertion)
         verify_signature(parse_signature(armored), message, signature_namespace)
-    except (InvalidSshSignatureError, WireFault):
+    except InvalidSshSignatureError, WireFault:
         return ""
     return armored

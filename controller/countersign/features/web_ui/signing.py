@@ -8,7 +8,7 @@ import logging
 import re
 from collections.abc import Awaitable, Callable, Sequence
 from functools import partial
-from typing import Final, TypeVar
+from typing import Final
 
 from countersign.api.names import API_ROOT
 from countersign.api.outcomes import Outcome, ReviewerVerdict
@@ -29,8 +29,6 @@ from countersign.presentation.request_view import parse_change_request_view
 from countersign.signatures.passkey import PasskeyAssertion
 from countersign.signatures.ssh_signature import build_sshsig_payload
 from countersign.signatures.statement_list import format_checksum_line, render_checksum_list_to_sign
-
-T = TypeVar("T")
 
 _log = logging.getLogger(__name__)
 
@@ -240,7 +238,7 @@ class ApprovalSubmitter:
         return verdict is ReviewerVerdict.CONFIRM and entry.outcome == Outcome.APPROVED
 
 
-async def _gather_with_limit(calls: Sequence[Callable[[], Awaitable[T]]]) -> list[T]:
+async def _gather_with_limit[T](calls: Sequence[Callable[[], Awaitable[T]]]) -> list[T]:
     semaphore = asyncio.Semaphore(_MAX_CONCURRENT_CALLS)
 
     async def call_with_limit(call: Callable[[], Awaitable[T]]) -> T:

@@ -12,7 +12,7 @@ from collections.abc import Callable, Mapping
 from dataclasses import replace
 from datetime import datetime
 from functools import partial
-from typing import Final, TypeVar
+from typing import Final
 
 from countersign.api.data_owners import DATA_OWNERS
 from countersign.api.names import ANNOTATION_CREATED_BY, LABEL_AGENT, PERSON_PREFIX
@@ -64,8 +64,6 @@ from countersign.operator.change_request.usage import (
     summarize_service_or_ingress,
     summarize_workload,
 )
-
-T = TypeVar("T")
 
 _log = logging.getLogger(__name__)
 
@@ -387,7 +385,7 @@ class ImpactAnalyzer:
         Only the few fields that show usage are kept in memory.
         """
 
-        async def list_summaries(plural: str, summarize: Callable[[JsonObject], T]) -> list[T]:
+        async def list_summaries[T](plural: str, summarize: Callable[[JsonObject], T]) -> list[T]:
             path = f"{_COUNTED_KINDS[plural]}/namespaces/{namespace}/{plural}"
             return [
                 summarize(require_contents(plural, each))

@@ -203,7 +203,7 @@ class ProtectionDriftReconciler:
             try:
                 await self._api.patch(f"/api/v1/namespaces/{namespace.meta.name}", patch)
             # The namespace was deleted, or recreated under the same name.
-            except (ConflictError, NotFoundError):
+            except ConflictError, NotFoundError:
                 continue
             except ApiError as error:
                 _log.warning(

@@ -33,9 +33,9 @@ class LastWrite:
         cls,
         admission_object: AdmissionObject,
         response: JsonObject,
-        previous_write: "LastWrite | None",
+        previous_write: LastWrite | None,
         checked_version: int,
-    ) -> "LastWrite":
+    ) -> LastWrite:
         return cls(
             admission_object,
             strip_server_managed_fields(response),

@@ -92,7 +92,7 @@ class CustomResourceState:
     reviewers: Mapping[str, Reviewer]
 
     @classmethod
-    def from_snapshot(cls, snapshot: Snapshot) -> "CustomResourceState":
+    def from_snapshot(cls, snapshot: Snapshot) -> CustomResourceState:
         """Copy the resources, since the operator's snapshot keeps changing."""
         return cls(
             dict(snapshot.environments),

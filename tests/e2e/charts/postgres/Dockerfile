@@ -1,5 +1,5 @@
 # The chart's image. Any Debian 12 will do as its base: this one is already there for our own image.
-ARG BASE=python:3.11-slim-bookworm
+ARG BASE=python:3.14-slim-bookworm
 FROM ${BASE}
 # Without the JIT compiler's libraries, the image loads into kind much faster.
 RUN apt-get update \

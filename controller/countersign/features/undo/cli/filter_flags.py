@@ -47,7 +47,7 @@ def _parse_since_argument(value: str) -> datetime:
             return parse_since_argument(value.lower())
         written = parse_typed_time(value)
         time = written.astimezone()
-    except (ValueError, OverflowError, argparse.ArgumentTypeError):
+    except ValueError, OverflowError, argparse.ArgumentTypeError:
         raise argparse.ArgumentTypeError(
             f"{value!a} is not a duration or a time: "
             "use a value such as 2h, 7d or 2026-12-24T18:00 (your local time)"

@@ -163,7 +163,7 @@ def parse_coverage(config_map: JsonObject, now: datetime) -> Coverage:
         coverage.replicas = {name: _parse_period(last) for name, last in stored["replicas"].items()}
         coverage.gaps = [Gap(*_parse_period(gap), *map(str, gap[2:4])) for gap in stored["gaps"]]
         coverage.checked = _parse_time(stored["checked"])
-    except (ValueError, LookupError, TypeError, AttributeError):
+    except ValueError, LookupError, TypeError, AttributeError:
         created = parse_optional_time(get_string(config_map, "metadata", "creationTimestamp"))
         coverage = Coverage()
         coverage.gaps = [Gap(created or BEGINNING, now, "the evidence of recording was damaged")]

@@ -64,7 +64,7 @@ def identify_destroyed_part(request: Request) -> str:
     versions = (request.old_object or {}, request.object or {})
     try:
         fields = diff_fields(*versions, omit_new_values=True, max_bytes=WEBHOOK_DIFF_BYTES)
-    except (TooManyChangesError, RecursionError):
+    except TooManyChangesError, RecursionError:
         return WHOLE_OBJECT
     paths = sorted(_name_steps(field) for field in fields if _destroys_value(field))
     return compute_digest(paths)[:_DIGEST_LENGTH] if paths else ""

@@ -329,7 +329,7 @@ def parse_history_entry(config_map: JsonObject) -> HistoryEntry | None:
             undo_run=intern(get_string(config_map, "metadata", "labels", LABEL_RUN)),
             created=parse_time(head["created"]) if "created" in head else None,
         )
-    except (ValueError, KeyError, TypeError):
+    except ValueError, KeyError, TypeError:
         return None
 
 
@@ -356,6 +356,6 @@ def decompress_body(encoded: str) -> JsonObject | None:
         body = parse_json(
             zlib.decompressobj(_GZIP).decompress(base64.b64decode(encoded), _MAX_UNPACKED_BYTES)
         )
-    except (ValueError, zlib.error):
+    except ValueError, zlib.error:
         return None
     return body if isinstance(body, dict) else None

@@ -121,7 +121,7 @@ class ApprovedDeletionTargets:
     owners: frozenset[str] = frozenset()
     owner_namespaces: frozenset[str] = frozenset()
 
-    def __or__(self, other: "ApprovedDeletionTargets") -> "ApprovedDeletionTargets":
+    def __or__(self, other: ApprovedDeletionTargets) -> ApprovedDeletionTargets:
         return ApprovedDeletionTargets(
             self.namespaces | other.namespaces,
             self.owners | other.owners,

@@ -216,7 +216,7 @@ class DeletionRecord(NamedTuple):
 
 
 def find_record_outlasting_discard(
-    records: Sequence[DeletionRecord], volume: "Volume", now: datetime
+    records: Sequence[DeletionRecord], volume: Volume, now: datetime
 ) -> DeletionRecord | None:
     """Returns a record that still needs the volume although another was discarded, or None.
 

@@ -9,7 +9,7 @@ import logging
 from collections.abc import Awaitable, Callable, Iterable, Sequence
 from datetime import datetime
 from http import HTTPStatus
-from typing import Final, TypeVar
+from typing import Final
 
 from countersign.api.advance_retention import LABEL_VALUE, AdvanceRetention
 from countersign.api.history import RECORD_KEY, get_history_namespace
@@ -51,8 +51,6 @@ from countersign.kube.times import render_time
 
 _log = logging.getLogger(__name__)
 
-T = TypeVar("T")
-R = TypeVar("R")
 
 _MAX_CONCURRENT_WRITES: Final = 50  # the maximum number of objects that are written concurrently
 _VOLUMES_PATH: Final = "/api/v1/persistentvolumes"
@@ -314,7 +312,7 @@ class RetentionStore:
         """Delete a deletion record, unless it is already gone. Raises ApiError."""
         try:
             await self._api.delete(f"{self._path}/{record.name}", uid=record.uid)
-        except (NotFoundError, ConflictError):
+        except NotFoundError, ConflictError:
             _log.info("the record %s was gone already", record.name)
         self._cache_record(record.name, None)
 
@@ -340,7 +338,7 @@ def _unpack_manifests(record: JsonObject) -> list[Json]:
     return unpack_manifests(get_string(record, "binaryData", OBJECTS_KEY))
 
 
-async def run_in_order(values: Iterable[T], action: Callable[[T], Awaitable[object]]) -> None:
+async def run_in_order[T](values: Iterable[T], action: Callable[[T], Awaitable[object]]) -> None:
     """Runs the action for every value, also after a failure, and only then raises an error."""
     errors: list[BaseException] = []
     for value in values:
@@ -351,7 +349,7 @@ async def run_in_order(values: Iterable[T], action: Callable[[T], Awaitable[obje
     _raise_worst(errors)
 
 
-async def run_in_batches(values: Sequence[T], action: Callable[[T], Awaitable[R]]) -> list[R]:
+async def run_in_batches[T, R](values: Sequence[T], action: Callable[[T], Awaitable[R]]) -> list[R]:
     """Like `run_in_order`, but it runs several actions concurrently, and returns the results."""
     results: list[R | BaseException] = []
     for start in range(0, len(values), _MAX_CONCURRENT_WRITES):

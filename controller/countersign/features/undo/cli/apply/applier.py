@@ -68,7 +68,7 @@ def apply_plan(
             _apply_steps(context, plan, journal, writer)
             writer.record_creations()
             writer.hand_over_objects()
-        except (KeyboardInterrupt, CountersignError):
+        except KeyboardInterrupt, CountersignError:
             # The objects keep our field manager, so the next run finishes them.
             writer.record_creations()
             raise

@@ -128,7 +128,7 @@ def _inflate(compressed: bytes) -> JsonObject:
         if len(text) > _MAX_BYTES or values > _MAX_VALUES:
             raise ReleaseTooLargeError
         return get_mapping(parse_json(text))
-    except (ValueError, zlib.error):
+    except ValueError, zlib.error:
         return {}
 
 
@@ -166,7 +166,7 @@ def _load_documents(manifest: str) -> list[object]:
     for text in re.split(r"(?m)^---(?=\s|$)", manifest):
         try:
             documents += _load_document(text, values)
-        except (yaml.YAMLError, UnicodeError, RecursionError):
+        except yaml.YAMLError, UnicodeError, RecursionError:
             documents.append(_UNPARSED_DOCUMENT)
     return documents
 

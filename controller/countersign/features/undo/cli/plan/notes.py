@@ -380,7 +380,7 @@ class NoteReason(Enum):
             NoteReason.NOT_VERIFIED,
         )
 
-    def of(self, *details: Detail) -> "StepNote":
+    def of(self, *details: Detail) -> StepNote:
         """Returns a note with this reason, whose template may quote the `details` by position.
 
         For some reasons, the first detail is read again later, such as to build a remedy's command.

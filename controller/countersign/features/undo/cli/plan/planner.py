@@ -61,7 +61,7 @@ class Plan(NamedTuple):
         """The namespaces into which something is restored."""
         return _list_namespaces(self.steps, self.records)
 
-    def drop_unneeded_namespaces(self) -> "Plan":
+    def drop_unneeded_namespaces(self) -> Plan:
         """Returns the plan without the namespaces that were added only for steps now skipped."""
         others = [step for step in self.steps if step.reason is not JoinReason.NAMESPACE_OF_OBJECT]
         kept = {step.place for step in others}.union(_list_namespaces(others, self.records))

@@ -172,11 +172,11 @@ class UndoStep(NamedTuple):
             (note.details[0] for note in self.notes if note.reason is NoteReason.FIELDS), ()
         )
 
-    def take(self, action: UndoAction, *notes: StepNote) -> "UndoStep":
+    def take(self, action: UndoAction, *notes: StepNote) -> UndoStep:
         """Returns the step with this action and these notes. It keeps its obstacles."""
         return self._replace(action=action, notes=notes)
 
-    def skip(self, *obstacles: StepNote, action: UndoAction = UndoAction.CANNOT) -> "UndoStep":
+    def skip(self, *obstacles: StepNote, action: UndoAction = UndoAction.CANNOT) -> UndoStep:
         """Returns the step with these obstacles in place of its notes and earlier obstacles."""
         return self._replace(action=action, notes=(), obstacles=obstacles)
 

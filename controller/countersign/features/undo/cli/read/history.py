@@ -31,7 +31,7 @@ class HistoryScope(NamedTuple):
             return False
         return self.namespaces is None or entry.place.effective_namespace in self.namespaces
 
-    def covers(self, other: "HistoryScope") -> bool:
+    def covers(self, other: HistoryScope) -> bool:
         """Whether this scope includes every entry that the `other` one can include."""
         if self.since and not (other.since and other.since >= self.since):
             return False

@@ -5,7 +5,7 @@ status 1 into 0.
 """
 
 from collections.abc import Mapping
-from typing import Final, Protocol, TypeAlias, TypeGuard
+from typing import Final, Protocol, TypeGuard
 
 from countersign.features.undo.history.entry import ObjectLocation
 from countersign.kube.document import JsonObject, is_terminating
@@ -34,8 +34,8 @@ class Unreadable:
         self.is_denied: Final = error.is_forbidden
 
 
-Live: TypeAlias = Present | Absent | Unreadable
-LiveObjects: TypeAlias = Mapping[ObjectLocation, Live]
+type Live = Present | Absent | Unreadable
+type LiveObjects = Mapping[ObjectLocation, Live]
 
 
 def is_deleted(live: Live) -> bool:
