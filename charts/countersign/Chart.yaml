@@ -4,8 +4,7 @@ description: No AI agent deletes an environment until a second human has signed 
 type: application
 version: 0.1.0
 appVersion: 0.1.0
-# ValidatingAdmissionPolicy, selectable fields and CEL ratcheting are all GA from Kubernetes 1.33 on. templates/checks.yaml rejects
-# older versions, because the error of kubeVersion would name no remedy.
+# templates/checks.yaml rejects a Kubernetes older than 1.34, because the error of kubeVersion would name no reason and no remedy.
 keywords: [admission, webhook, approval, ai-agents, security]
 # .github/name-owner replaces the placeholder for the repository's owner.
 home: https://github.com/ORGANISATION/countersign

@@ -97,8 +97,8 @@
 {{- $faults := list -}}
 {{- $asked := lookup "v1" "Namespace" "" "kube-system" -}}
 {{- $version := .Capabilities.KubeVersion.Version -}}
-{{- if semverCompare "<1.33.0-0" $version -}}
-{{- $faults = append $faults (printf "Kubernetes %s is too old: Countersign needs the admission policies of 1.33 or newer. %s" $version (empty $asked | ternary "If your cluster is newer, say so with --kube-version: helm template does not ask it." "Upgrade the cluster first.")) -}}
+{{- if semverCompare "<1.34.0-0" $version -}}
+{{- $faults = append $faults (printf "Kubernetes %s is too old: Countersign needs 1.34 or newer, because its admission policies can crash an older API server (https://github.com/kubernetes/kubernetes/issues/135757). %s" $version (empty $asked | ternary "If your cluster is newer, say so with --kube-version: helm template does not ask it." "Upgrade the cluster first.")) -}}
 {{- end -}}
 {{- if and $asked (not (.Capabilities.APIVersions.Has "monitoring.coreos.com/v1")) -}}
 {{- range $name := list "podMonitor" "prometheusRule" -}}

@@ -84,7 +84,7 @@ spec:
       labels:
         {{- merge (deepCopy ($own.podLabels | default dict)) (include "countersign.labels" $root | fromYaml) | toYaml | nindent 8 }}
         app.kubernetes.io/component: {{ .process }}
-      {{- /* The operator puts a path into the webhook configuration only once every webhook pod lists it here. */}}
+      {{- /* Without this annotation, the previous release's operator turns on denying policies during an upgrade. Remove it in the next release. */}}
       {{- $answers := eq .process "webhook" | ternary (dict "kube-countersign.dev/answers" "/rules") dict }}
       {{- with merge $answers ($own.podAnnotations | default dict) }}
       annotations:
@@ -288,7 +288,7 @@ podAntiAffinity:
 {{- if and (dig "podDisruptionBudget" "enabled" true .) (gt (include "countersign.replicas" . | int) 1) -}}yes{{- end -}}
 {{- end }}
 
-{{- /* {root, process}. An upgrade with --reuse-values may bring no podDisruptionBudget. */}}
+{{- /* {root, process}. */}}
 {{- define "countersign.budget" -}}
 {{- $budget := (index .root.Values .process).podDisruptionBudget | default dict -}}
 apiVersion: policy/v1

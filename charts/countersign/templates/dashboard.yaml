@@ -6,9 +6,7 @@ metadata:
   name: countersign-dashboard
   namespace: {{ $dashboard.namespace | default .Release.Namespace | quote }}
   labels:
-    {{- /* An upgrade with --reuse-values may bring no labels. */}}
-    {{- $labels := $dashboard.labels | default (dict "grafana_dashboard" "1") }}
-    {{- merge (deepCopy $labels) (include "countersign.labels" . | fromYaml) | toYaml | nindent 4 }}
+    {{- merge (deepCopy ($dashboard.labels | default dict)) (include "countersign.labels" . | fromYaml) | toYaml | nindent 4 }}
   {{- with $dashboard.annotations }}
   annotations:
     {{- toYaml . | nindent 4 }}

@@ -82,7 +82,7 @@ spec:
   {{- with .ownWork }}
   ownWork: {{ . | quote }}
   {{- end }}
-  {{- /* Omitted if it is the default, because pods from before an upgrade reject fields that they do not know. */}}
+  {{- /* Omitted if it is the default, so that an upgrade leaves the stored environment as it is. */}}
   {{- with .keepDeleted }}
   {{- if ne . "168h" }}
   keepDeleted: {{ . | quote }}

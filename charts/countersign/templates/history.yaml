@@ -73,7 +73,7 @@ subjects:
 - {kind: ServiceAccount, name: countersign-{{ index . 1 }}, namespace: {{ $.Release.Namespace }}}
 {{- end }}
 ---
-# This role owns the webhook configuration of the same name, so a rollback to a chart without a history deletes both.
+# This role owns the webhook configuration of the same name.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata:
@@ -105,6 +105,7 @@ metadata:
     {{- include "countersign.labels" . | nindent 4 }}
   annotations:
     kube-countersign.dev/history: {{ ternary "off" "on" (eq (toString (.Values.history).enabled) "false") | quote }}
+    # Without this, the previous release's plugin reports an unknown period. Remove it in the next release.
     kube-countersign.dev/coverage: "true"
     {{- with .Values.exemptFinalizers }}
     kube-countersign.dev/exempt-finalizers: {{ join " " . | quote }}

@@ -2,7 +2,6 @@
 
 Where the webhook cannot be called, admission policies deny the same requests instead:
 
-- while webhook pods of a version without the agent rules are running;
 - if the agents' names and the rules do not fit into one match condition;
 - on Gardener, for requests that a hibernated cluster needs in order to wake up
   (docs/installation/supported-clusters.md).
@@ -114,8 +113,6 @@ def compile_agent_rules_to_admission_config(
     # 1. Only the webhook can read the target pod, so it receives every `exec` by an agent.
     exec_rules = rules_by_entry.pop(_PODS_ENTRY)
     entries = [_build_exec_entry(cluster_config, exec_rules, agent_shards)]
-    if cluster_config.older_webhooks:
-        rules_by_entry[_CREDENTIALS_ENTRY] += _narrow_exec_rules_for_policy(exec_rules)
 
     # 2. The webhook gets the other rules where it can, and admission policies get the rest.
     is_enforced = any(each.mode is Mode.ENFORCE for each in environments)
@@ -173,18 +170,13 @@ def _build_exec_entry(
     entry = build_webhook_entry(
         cluster_config, _PODS_ENTRY, _build_resource_rules(exec_rules), match_agents(agent_shards)
     )
-    if cluster_config.older_webhooks:
-        return entry  # Pods without the agent rules' endpoint evaluate `exec` at the default path.
     return entry | _build_webhook_client_config(cluster_config)
 
 
 def _build_finalizer_entries(
     cluster_config: ClusterConfig, agent_shards: Sequence[AgentShard]
 ) -> Iterator[Json]:
-    """The rule `CustomFinalizer` has its own entries, so that its wildcard widens no other rule.
-
-    No policy replaces them for `older_webhooks`. A pod without the endpoint denies these requests.
-    """
+    """The rule `CustomFinalizer` has its own entries, so that its wildcard widens no other rule."""
     rules = build_custom_group_rules(cluster_config, "UPDATE")
     if not rules or cluster_config.is_enforced_cel == FALSE:
         return
@@ -199,20 +191,6 @@ def _build_finalizer_entries(
         yield entry | _build_webhook_client_config(cluster_config) | {"rules": rules}
 
 
-def _narrow_exec_rules_for_policy(exec_rules: _RulesWithOperations) -> _RulesWithOperations:
-    """The checks of `exec` that a policy makes while webhook pods lack the agent rules' endpoint.
-
-    A policy cannot read the pod, so it denies `exec` in each namespace that has a cloud account, or
-    a ServiceAccount that is privileged elsewhere.
-    """
-
-    def narrow(inputs: RuleFilterInputs) -> str:
-        clouds = {namespace for namespace, _ in inputs.cloud}
-        return inputs.render_in_list_cel(inputs.privileged_accounts.cross_namespace | clouds)
-
-    return [(replace(rule, narrow=narrow), asks) for rule, asks in exec_rules if not rule.cloud]
-
-
 def _build_namespace_selector(entry_name: str, inputs: RuleFilterInputs) -> Json:
     if entry_name != _CREDENTIALS_ENTRY:
         return {}
@@ -225,7 +203,7 @@ def _divide_rules(
 ) -> tuple[_RulesWithOperations, _RulesWithOperations]:
     """Return the rules for the webhook, and those for admission policies."""
     agents_fit = len(agent_shards) == 1 and len(agent_shards[0].match_cel) <= _MAX_AGENT_CEL_LENGTH
-    if cluster_config.older_webhooks or not agents_fit:
+    if not agents_fit:
         return [], rules
     if cluster_config.may_hibernate:
         return _split_rules_for_gardener(rules)
@@ -463,11 +441,7 @@ def _build_fallback_admission_policy(
     agent_shards: Sequence[AgentShard],
     inputs: RuleFilterInputs,
 ) -> list[AdmissionObject]:
-    """Build the admission policy that enforces these rules without the webhook.
-
-    Releases whose webhook lacks the agent rules enforce them in a policy of the same name. So after
-    a rollback to such a release, its operator has permission to update this policy.
-    """
+    """Build the admission policy that enforces these rules without the webhook."""
     checks = [
         build_validation(
             f"!variables.agent || ![{_RESOURCE_CEL}].exists(kind, {_render_rule_match_cel(row, asks, agent_rules, inputs)})",

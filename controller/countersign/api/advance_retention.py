@@ -5,10 +5,6 @@ exists, without waiting for an approved deletion.
 
 This annotation has the same key as the one in api/retained_volumes.py. So a volume has only one
 saved reclaim policy, and the admission policy of every version keeps agents from writing it.
-
-It must never have the member `until`. After a rollback, an operator that does not know the member
-`always` would restore the reclaim policy at that time. Without `until`, it takes the annotation for
-invalid, and leaves the volume on Retain.
 """
 
 from datetime import datetime, timedelta
@@ -57,8 +53,7 @@ class AdvanceRetention(NamedTuple):
     claim_copy: str = '{"labels":{}}'
     """The contents of the copies (features/undo/volumes/copies.py).
 
-    The labels are stored apart, in `namespaceLabels` and `claimLabels`. Releases from before
-    `namespaceCopy` and `claimCopy` write and read only those two members.
+    The labels are stored apart, in `namespaceLabels` and `claimLabels`.
     """
     creator: str = ""
     """The PVC's creator, if the PVC may be own work."""

@@ -24,8 +24,10 @@ LABEL_SECOND: Final = f"{GROUP}/second"
 """The label on an entry that has the time of the change, in seconds since 1970."""
 RECORD_KEY: Final = "record"
 """The data key of the ConfigMap that records an approved deletion."""
+INSIDE_POLICY: Final = "countersign-agents-inside"
+"""The admission policy for writes in Countersign's own namespace, and in that of the history."""
 METADATA_DROPPED: Final = "a mutating webhook or policy removes Countersign's labels or annotations"
-"""The cause that our admission policy names when it denies an entry. The webhook looks for it."""
+"""The cause that messages name when that policy denies an entry."""
 DISCARD_OPTION: Final = "orphanDependents"
 """The deletion option that `discard` sets to false, which is also its default.
 

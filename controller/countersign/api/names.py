@@ -121,11 +121,7 @@ Its value is the version of the entry's format, or `always` for `recordDeletions
 history's ClusterRoleBinding, an annotation with this key says whether the history is on.
 """
 LABEL_ASIDE: Final = f"{GROUP}/put-aside"
-"""The label that makes the history record an object before `undo --replace` replaces it.
-
-This release's plugin never sets it. The webhook still honours it for the plugins of previous
-releases, whose `undo --replace` begins by setting it to `true`.
-"""
+"""A label without effect that stored copies may have. `undo` restores them without it."""
 
 EXTRA_QUESTION: Final = f"{GROUP}/question"
 """A key in the `extra` field of Countersign's own SubjectAccessReviews.
@@ -165,15 +161,8 @@ OUTAGE_HINT_PATH: Final = "/nothing-was-changed/countersign-does-not-answer/tell
 If the webhook does not respond, the API server shows the URL to the agent, so the path serves as a
 message.
 """
-ANNOTATION_COVERAGE: Final = f"{GROUP}/coverage"
-"""On the history's ClusterRoleBinding, it says that this release keeps evidence of recording."""
 ANNOTATION_EXEMPT_FINALIZERS: Final = f"{GROUP}/exempt-finalizers"
 """An annotation on the history's ClusterRoleBinding, from which the plugin reads that Helm value."""
-ANNOTATION_ANSWERS: Final = f"{GROUP}/answers"
-"""An annotation on the webhook's pods that lists the URL paths that they serve besides /validate.
-
-The operator waits until all pods have it.
-"""
 
 HEARTBEAT: Final = "heartbeat"
 """The name and URL path of the webhook entry for heartbeats.

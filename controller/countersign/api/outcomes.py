@@ -6,9 +6,7 @@ They are not in `types`, since importing that module would cost `kubectl counter
 from enum import StrEnum
 from typing import Final
 
-SHARED_AGENT_NOTE: Final = (
-    "A shared agent needs one extra approval, since a reviewer may have prompted it."
-)
+TOO_FEW_REVIEWERS: Final = "Too few reviewers can approve this request, so waiting does not help."
 
 COUNTED: Final = "Counted"
 """The `reason` in the decision log's record of a verdict that the operator has counted."""
@@ -26,6 +24,24 @@ class Outcome(StrEnum):
     REJECTED = "Rejected"
     EXECUTED = "Executed"
     EXPIRED = "Expired"
+
+
+class ExtraApproval(StrEnum):
+    """The requesters who need one approval more than their environments require."""
+
+    MACHINE = "Machine"
+    UNKNOWN_USERNAME = "UnknownUsername"
+    SHARED_AGENT = "SharedAgent"
+
+    @property
+    def note(self) -> str:
+        match self:
+            case ExtraApproval.MACHINE:
+                return "A machine, such as a pipeline, needs one extra approval, since a reviewer might control it."
+            case ExtraApproval.UNKNOWN_USERNAME:
+                return "A username that no Reviewer has needs one extra approval, since a reviewer might be using it."
+            case ExtraApproval.SHARED_AGENT:
+                return "A shared agent needs one extra approval, since a reviewer may have prompted it."
 
 
 class UsageState(StrEnum):

@@ -14,6 +14,8 @@ HISTORY_WRITABLE: Final = "HistoryWritable"
 The `default` environment has it. A deletion's change request gets it if a test write to the history
 failed.
 """
+REASON_METADATA_DROPPED: Final = "MetadataDropped"
+"""Its reason on that environment if the test write has lost one of our labels or annotations."""
 NEVER_PROMISED: Final = "NeverPromised"
 """A reason of the HistoryWritable condition on a change request.
 

@@ -1,10 +1,7 @@
-"""The sentences of the cluster side that programs parse. No other module may parse one.
+"""The sentences of the cluster side that our code parses. No other module may parse one.
 
-- Released plugins parse these sentences, so the cluster still writes them, and their wording must
-  not change. tests/e2e/test_released_plugins.py runs those plugins.
-- Today's code reads fields (api/status.py). It parses a status only if its operator wrote the
-  sentence without the fields, such as `kept` without `retention`, and for the notes on write access
-  and on the quorum.
+- Code reads the fields of a status (api/status.py). It parses a sentence only if a stored object
+  has nothing else: `kept` without `retention`, for example, and the notes on write access.
 - kubectl prints only the text of a denial, without its `details.causes`. So the plugin recognises
   denials by the phrases below.
 """
@@ -28,7 +25,6 @@ UNDECIDED: Final = "COUNTERSIGN COULD NOT DECIDE"
 AGENT_SUSPENDED: Final = "AGENT SUSPENDED"
 AUDITED: Final = "would be refused"
 """In the warning about a request that only Audit mode allows."""
-OPERATOR_OWNS_STATUS: Final = "Only Countersign's operator writes the status"
 DENIED_TO_AGENTS: Final = "denied request: Agents "
 """The API server's words, then the first word of each admission policy message for agents."""
 SUSPENSION_POLICY: Final = "countersign-suspended"
@@ -74,21 +70,8 @@ def parse_suspension_ids_from_denials(dry_run_errors: str) -> dict[str, str]:
 
 # --- Texts in a ChangeRequest's status.message ---
 
-TOO_FEW_REVIEWERS: Final = "Too few reviewers can approve this request, so waiting does not help."
-EXTRA_FOR_MACHINE: Final = (
-    "A machine, such as a pipeline, needs one extra approval, since a reviewer might control it."
-)
-EXTRA_FOR_UNKNOWN_USERNAME: Final = (
-    "A username that no Reviewer has needs one extra approval, since a reviewer might be using it."
-)
 TARGET_DELETED: Final = "The target was deleted: there is nothing left to approve."
 _FAILED: Final = ", and that failed: "
-
-
-def parse_quorum_notes(pending_message: str) -> list[str]:
-    """Says why a request needs an extra approval, and whether it cannot get enough."""
-    notes = (EXTRA_FOR_MACHINE, EXTRA_FOR_UNKNOWN_USERNAME, TOO_FEW_REVIEWERS)
-    return [note for note in notes if note in pending_message]
 
 
 def render_retention_failure(approvers: str, error: str) -> str:
@@ -228,7 +211,7 @@ def _parse_deletion_loss_line(kind: LossKind, name: str, pvc_name: str, rest_of_
     return Loss(kind, name, "" if size == _NO_VOLUME else size, pvc_name, size != rest_of_line)
 
 
-# --- Texts in an AgentIdentity's status.bypasses and in its Suspended condition ---
+# --- Texts in an AgentIdentity's status.bypasses ---
 
 EVERYWHERE: Final = "everywhere"
 OTHER_AUTHORIZER: Final = "another authorizer than RBAC"
@@ -255,15 +238,6 @@ def parse_agent_bypass_message(message: str) -> ReportedBypass:
         namespaces=tuple(namespaces[1].split(", ")) if namespaces else (),
         is_granted_by_rbac=OTHER_AUTHORIZER not in description,
     )
-
-
-def render_suspension_enforced_message(description: str) -> str:
-    """Says that a suspension is in force. `description` comes from api/suspension.py."""
-    return f"Suspended {description}. The API server denies its writes."
-
-
-def mentions_suspension(message: str, description: str) -> bool:
-    return description in message
 
 
 # --- The notes on write access, which begin `status.message` ---

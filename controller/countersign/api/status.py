@@ -1,10 +1,8 @@
 """Typed access to the `status` object of our custom resources.
 
-Some facts are stored twice: as fields, and as a sentence (api/sentences.py). Plugins and operators
-from before the fields `cause`, `retention`, `lossDetails` and `bypassDetails` know only the
-sentences in `message`, `kept`, `losses` and `bypasses`. So the fields can be absent, or stale, as
-during an upgrade. If they are absent, a reader parses the sentence. For the retention and the
-bypasses, it also does so if the fields disagree with it.
+Some facts are stored twice: as the fields `cause`, `retention`, `lossDetails` and `bypassDetails`,
+and as sentences in `message`, `kept`, `losses` and `bypasses`. A stored object may lack the fields.
+Only then does a reader parse the sentence (api/sentences.py).
 """
 
 from datetime import date
@@ -24,7 +22,6 @@ from countersign.api.status_types import (
 from countersign.kube.document import Json, JsonObject, get_list, get_mapping, get_string
 
 MAX_BYPASS_LENGTH: Final = 1000
-_TRUNCATED: Final = "…"
 _IMPACT_FIELDS: Final = ("impact", "losses", "lossDetails", "kept", "retention")
 
 
@@ -110,8 +107,9 @@ def build_retention_status_fields(retention: Retention) -> Json:
 
 
 def read_retention_from_status(status: JsonObject) -> Retention:
-    fields = get_mapping(status, "retention")
-    retention = Retention(
+    if not (fields := get_mapping(status, "retention")):
+        return sentences.parse_data_retention_message(get_string(status, "kept"))
+    return Retention(
         span=get_string(fields, "duration"),
         until=_parse_day(get_string(fields, "until")),
         volume_count=fields.get("volumeCount", 0),
@@ -122,10 +120,6 @@ def read_retention_from_status(status: JsonObject) -> Retention:
         restored_at=get_string(fields, "restoredAt"),
         released_at=get_string(fields, "releasedAt"),
     )
-    sentence = get_string(status, "kept")
-    if _matches_stored_sentence(sentences.render_data_retention_message(retention), sentence):
-        return retention
-    return sentences.parse_data_retention_message(sentence)
 
 
 def build_loss_status_fields(losses: LossList) -> Json:
@@ -151,7 +145,6 @@ def build_loss_status_fields(losses: LossList) -> Json:
 
 
 def read_losses_from_status(status: JsonObject) -> LossList:
-    """The losses are written once and never changed, so their fields cannot be stale."""
     if not (fields := get_mapping(status, "lossDetails")):
         return sentences.parse_deletion_loss_lines(get_list(status, "losses"))
     losses = tuple(
@@ -191,8 +184,10 @@ def build_bypass_status_fields(bypasses: list[ReportedBypass]) -> Json:
 
 def read_bypasses_from_status(status: JsonObject) -> list[ReportedBypass]:
     """The bypasses in the status of an AgentIdentity, the most severe first."""
-    lines = list(map(str, get_list(status, "bypasses")))
-    bypasses = [
+    if "bypassDetails" not in status:
+        lines = get_list(status, "bypasses")
+        return [sentences.parse_agent_bypass_message(str(line)) for line in lines]
+    return [
         ReportedBypass(
             get_string(each, "name"),
             get_string(each, "description"),
@@ -203,14 +198,6 @@ def read_bypasses_from_status(status: JsonObject) -> list[ReportedBypass]:
         )
         for each in get_list(status, "bypassDetails")
     ]
-    if build_bypass_status_fields(bypasses)["bypasses"] == lines:
-        return bypasses
-    return [sentences.parse_agent_bypass_message(line) for line in lines]
-
-
-def _matches_stored_sentence(rendered: str, stored: str) -> bool:
-    """The operator truncates a sentence that is too long for its field."""
-    return rendered == stored or (stored.endswith(_TRUNCATED) and rendered.startswith(stored[:-1]))
 
 
 def _parse_day(day: str) -> date | None:

@@ -1,8 +1,8 @@
 """Where an agent's suspension is stored, and the messages about it.
 
 A suspension (docs/operations/suspend-an-agent.md) is stored in the status of the AgentIdentity.
-That way no GitOps sync overwrites it, writing it needs no webhook, RBAC can grant it without access
-to the spec, and after a rollback, pods that do not know `status.suspension` ignore it.
+That way no GitOps sync overwrites it, writing it needs no webhook, and RBAC can grant it without
+access to the spec.
 
 An annotation ends the suspension, since an approval cannot cover a status update.
 """
@@ -15,7 +15,7 @@ from countersign.api import sentences
 from countersign.api.names import GROUP
 from countersign.api.status import read_condition
 from countersign.kube.document import JsonObject, get_string
-from countersign.kube.times import format_time, render_time
+from countersign.kube.times import format_time
 
 if TYPE_CHECKING:  # not importing dataclasses makes the reviewers' CLI commands start faster
     from countersign.api.types import Suspension
@@ -61,29 +61,12 @@ def is_suspended(identity: JsonObject) -> bool:
 
 def describe_suspension(suspension: Suspension) -> str:
     """Return one line to follow the word "suspended", such as `by bob at TIME: "reason"`."""
-    return _describe(suspension, format_time(suspension.since))
-
-
-def describe_suspension_for_earlier_plugins(suspension: Suspension) -> str:
-    """The same with an RFC 3339 time.
-
-    Plugins that do not know `status.enforcedSuspension` look for this text in the condition.
-    """
-    return _describe(suspension, render_time(suspension.since))
-
-
-def _describe(suspension: Suspension, since: str) -> str:
     reason = f': "{suspension.reason}"' if suspension.reason else ""
-    words = f"by {suspension.by} at {since}{reason}"
+    words = f"by {suspension.by} at {format_time(suspension.since)}{reason}"
     return " ".join("".join(char if char.isprintable() else " " for char in words).split())
 
 
 def is_suspension_enforced(status: JsonObject, suspension: Suspension) -> bool:
     """Whether the operator's latest dry run has proven this suspension."""
-    condition = read_condition(status, CONDITION)
-    return condition.status == "True" and (
-        get_string(status, "enforcedSuspension") == suspension.id
-        or sentences.mentions_suspension(
-            condition.message, describe_suspension_for_earlier_plugins(suspension)
-        )
-    )
+    is_enforced = read_condition(status, CONDITION).status == "True"
+    return is_enforced and get_string(status, "enforcedSuspension") == suspension.id

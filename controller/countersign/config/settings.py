@@ -39,20 +39,6 @@ from countersign.kube.errors import CountersignError
 
 _SERVICE_ACCOUNT_DIR: Final = Path("/var/run/secrets/kubernetes.io/serviceaccount")
 _LOG_LEVELS: Final = ("debug", "info", "warning", "error")
-_EXTERNAL_CERTIFICATE_HINT: Final = (
-    "With COUNTERSIGN_OWN_CERTIFICATE=false, others fill the Secret countersign-webhook-tls."
-)
-_OBSOLETE_VARIABLES: Final = {
-    "CERTIFICATE_CA": _EXTERNAL_CERTIFICATE_HINT,
-    "CERTIFICATE_SECRET": _EXTERNAL_CERTIFICATE_HINT,
-    "CERTIFICATE_SOURCE": _EXTERNAL_CERTIFICATE_HINT,
-    "NOTE_EVERY": "Change requests show where the decision log stood.",
-}
-"""Environment variables, without `COUNTERSIGN_`, that have no effect any more.
-
-A Deployment from an earlier release's chart may still set them. Each then gets a warning, with this
-hint about what replaces it.
-"""
 
 _log: Final = logging.getLogger(__name__)
 
@@ -386,9 +372,6 @@ def load_settings(environment: Mapping[str, str], *, default_listen: str) -> Set
 
     `default_listen` is the default HOST:PORT. Raises a SettingsError that lists every problem.
     """
-    for name, instead in _OBSOLETE_VARIABLES.items():
-        if environment.get(f"COUNTERSIGN_{name}"):
-            _log.warning("COUNTERSIGN_%s has no effect. %s", name, instead)
     defaults = {
         "COUNTERSIGN_LISTEN": default_listen,
         "COUNTERSIGN_API_SERVER": _get_in_cluster_api_url(environment),

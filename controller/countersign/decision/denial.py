@@ -29,6 +29,7 @@ from countersign.api.names import (
     MANUAL,
     POD_SECURITY_RESOURCE,
 )
+from countersign.api.outcomes import TOO_FEW_REVIEWERS
 from countersign.api.protected_kinds import KINDS, NAMESPACES, REVIEWERS, get_affected_namespace
 from countersign.api.shortfalls import describe_shortfalls
 from countersign.api.types import ChangeRequest, Lockdown, Target
@@ -240,9 +241,9 @@ class _PendingDenial:
         who = self.context.who
         obstacles = describe_shortfalls(tally.shortfalls)
         if tally.why_extra_approval:
-            obstacles.append(tally.why_extra_approval)
+            obstacles.append(tally.why_extra_approval.note)
         if tally.has_too_few_reviewers:
-            obstacles.append(sentences.TOO_FEW_REVIEWERS)
+            obstacles.append(TOO_FEW_REVIEWERS)
         changes_reviewer = self.request.target.kind == REVIEWERS
         if changes_reviewer and isinstance(who, Machine):
             obstacles.append(_IF_KEY_IS_LOST)

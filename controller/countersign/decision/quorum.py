@@ -14,8 +14,7 @@ from enum import StrEnum
 from typing import Final, NamedTuple
 
 from countersign.api.names import CLOUD_LOGIN_RESOURCE, REASON_NOT_NEEDED, REASON_TARGET_CHANGED
-from countersign.api.outcomes import SHARED_AGENT_NOTE, ReviewerVerdict
-from countersign.api.sentences import EXTRA_FOR_MACHINE, EXTRA_FOR_UNKNOWN_USERNAME
+from countersign.api.outcomes import ExtraApproval, ReviewerVerdict
 from countersign.api.shortfalls import Shortfall
 from countersign.api.types import (
     Approval,
@@ -101,8 +100,8 @@ class ApprovalTally:
     """The Reviewer who may confirm the request alone, by touching their key."""
     confirmation: Vote | None = None
     """The requester's own confirmation, unless reviewers reached the quorum after it."""
-    why_extra_approval: str = ""
-    """If `required` includes an extra approval, the sentence that says why."""
+    why_extra_approval: ExtraApproval | None = None
+    """If `required` includes an extra approval, the reason for that."""
 
     @property
     def approvals_and_self_confirmation(self) -> tuple[Vote, ...]:
@@ -366,8 +365,10 @@ def _collect_votes(
     return tuple(votes.values()), invalid
 
 
-def explain_extra_approval(requester: Requester, snapshot: Snapshot, who: Actor | None) -> str:
-    """Says why an approver might be behind the request without our knowing (invariant 3), or "".
+def explain_extra_approval(
+    requester: Requester, snapshot: Snapshot, who: Actor | None
+) -> ExtraApproval | None:
+    """Says why an approver might be behind the request without our knowing (invariant 3), if at all.
 
     That is so for four kinds of requester:
 
@@ -380,20 +381,22 @@ def explain_extra_approval(requester: Requester, snapshot: Snapshot, who: Actor 
     and is None outside of a decision.
     """
     if isinstance(who, Machine):
-        return EXTRA_FOR_MACHINE
+        return ExtraApproval.MACHINE
     if isinstance(who, Human) and not who.reviewer:
-        return EXTRA_FOR_UNKNOWN_USERNAME
+        return ExtraApproval.UNKNOWN_USERNAME
     if _is_shared(requester, snapshot, who):
-        return SHARED_AGENT_NOTE
+        return ExtraApproval.SHARED_AGENT
     username = requester.username
     if requester.agents:
         agent = who if isinstance(who, Agent) else requester
         username = agent.username
         if username not in agent.sponsors:
-            return ""
+            return None
     if _is_registered(username, snapshot):
-        return ""
-    return EXTRA_FOR_MACHINE if is_machine_username(username) else EXTRA_FOR_UNKNOWN_USERNAME
+        return None
+    if is_machine_username(username):
+        return ExtraApproval.MACHINE
+    return ExtraApproval.UNKNOWN_USERNAME
 
 
 def _is_shared(requester: Requester, snapshot: Snapshot, who: Actor | None) -> bool:

@@ -3,6 +3,7 @@
 kube/client.py and kube/clock.py implement the protocols.
 """
 
+import re
 from collections.abc import AsyncGenerator, Mapping, Sequence
 from datetime import datetime
 from typing import Any, Final, NamedTuple, Protocol
@@ -17,6 +18,10 @@ ALREADY_EXISTS: Final = "AlreadyExists"
 """The API server's reason if the name of a new object is taken."""
 
 _TRANSIENT_STATUSES: Final = frozenset({0, 408, 429, *range(500, 600)})
+_POLICY_DENIAL: Final = re.compile(
+    r"""\S+ ("[^"]*" )?is forbidden: ValidatingAdmissionPolicy '(?P<policy>[^']+)'"""
+)
+"""The API server's own words, which precede the policy's message."""
 
 
 class ApiError(CountersignError):
@@ -36,6 +41,12 @@ class ApiError(CountersignError):
     def is_transient(self) -> bool:
         """Whether the API server was busy or out of reach. A write may then have been stored."""
         return self.status in _TRANSIENT_STATUSES
+
+    @property
+    def denying_policy(self) -> str:
+        """The name of the ValidatingAdmissionPolicy that has denied the request, or ""."""
+        denial = _POLICY_DENIAL.match(str(self))
+        return denial["policy"] if denial else ""
 
     @property
     def is_denial(self) -> bool:

@@ -20,8 +20,8 @@ from countersign.api.suspension import (
     POLICY,
     REQUEST_CONDITION,
     describe_suspension,
-    describe_suspension_for_earlier_plugins,
     find_resumed_suspension_id,
+    is_suspension_enforced,
 )
 from countersign.api.types import AgentIdentity, ChangeRequest, Meta, Suspension, Target
 from countersign.decision.snapshot import Snapshot
@@ -189,8 +189,7 @@ class SuspensionReconciler:
             identity.ended_suspension,
             bool(self._get_suspended_condition(identity.meta).status),
         )
-        # If the agent has no ended suspension either, its Suspended condition is left over from
-        # before a rollback of Countersign.
+        # If the agent has no ended suspension either, only its Suspended condition is left.
         fields = {"enforcedSuspension": None, **({"suspension": None} if ended else {})}
         report = StatusReport(_IDENTITIES, identity.meta, (), fields, removed=(CONDITION,))
         if await self._statuses.write_status(report) and ended:
@@ -205,11 +204,14 @@ class SuspensionReconciler:
         self, identity: AgentIdentity, condition: Condition, cluster_name: str
     ) -> None:
         assert identity.suspension is not None
-        is_new = self._get_suspended_condition(identity.meta).message != condition.message
+        meta = identity.meta
+        status = self._statuses.get_cached_status(_IDENTITIES, meta.name, meta.uid)
+        if condition.holds:
+            is_new = not is_suspension_enforced(status, identity.suspension)
+        else:  # Only the message says which suspension is not in force.
+            is_new = read_condition(status, CONDITION).message != condition.message
         enforced = identity.suspension.id if condition.holds else None
-        report = StatusReport(
-            _IDENTITIES, identity.meta, (condition,), {"enforcedSuspension": enforced}
-        )
+        report = StatusReport(_IDENTITIES, meta, (condition,), {"enforcedSuspension": enforced})
         if await self._statuses.write_status(report) and is_new:
             await self._announce_suspension_state(
                 identity, identity.suspension, condition.reason, condition.message, cluster_name
@@ -286,8 +288,7 @@ class SuspensionReconciler:
 
 
 def _build_suspended_condition(suspension: Suspension) -> Condition:
-    description = describe_suspension_for_earlier_plugins(suspension)
-    message = sentences.render_suspension_enforced_message(description)
+    message = f"Suspended {describe_suspension(suspension)}. The API server denies its writes."
     return Condition(CONDITION, holds=True, reason="Suspended", message=message)
 
 

@@ -70,9 +70,6 @@ from countersign.policies.objects import (
 from countersign.policies.shards import MAX_SHARD_LENGTH, MAX_SHARDS, AgentShard
 
 NAME: Final = "countersign-label"
-# Earlier releases divide the kinds among the bindings NAME, NAME-1 and NAME-2, and write these one
-# by one. After a rollback, they delete a binding of this name only once theirs are all loaded.
-_BINDING_NAME: Final = f"{NAME}-3"
 
 _WRITES: Final = ("CREATE", "UPDATE")
 _RBAC_KINDS: Final = [
@@ -139,7 +136,6 @@ def build_label_policies(
         *metadata.build_shared_cel_variables(cluster_config),
     ]
     made = _build_validating_policy(cluster_config, agent, variables, known, kinds, environments)
-    made += reserved_keys.build_put_aside_policy(cluster_config, agent_shards)
     frame = build_match_constraints(
         *build_rules_for_kinds([*kinds, *(GroupResource("", each) for each in NAMESPACES)], _WRITES)
     )
@@ -244,7 +240,7 @@ def _build_validating_policy(
                     environments, agents=is_agent_cel != FALSE
                 ),
             ),
-            *reserved_keys.build_reserved_key_validations(),
+            reserved_keys.build_reserved_key_validation(),
         ],
         "auditAnnotations": [
             {"key": "agent", "valueExpression": 'variables.agents.join(", ")'},
@@ -254,7 +250,7 @@ def _build_validating_policy(
             },
         ],
     }
-    return build_validating_policy(cluster_config, NAME, spec, binding_name=_BINDING_NAME)
+    return build_validating_policy(cluster_config, NAME, spec)
 
 
 def _build_sponsor_cel_lookup_tables(identities: Iterable[AgentIdentity]) -> list[str]:

@@ -143,8 +143,6 @@ def _build_label_variables(cluster_config: ClusterConfig) -> list[Json]:
         f"{CREATES} || !({IS_CUSTOM})",
         negate(join_with_and(may_be_selected, f'{AGENT.new_value} != ""')),
     )
-    if cluster_config.older_selectors:
-        sets_agent = join_with_or(sets_agent, f'variables.writer != "" && {AGENT.new_value} == ""')
     names_job = join_with_and(
         f"request.resource.group == {quote_string(JOBS.group)}",
         build_resource_in_cel([JOBS.resource]),

@@ -65,7 +65,6 @@ NAMESPACES: Final = ("namespaces", "namespaces/status", "namespaces/finalize")
 
 VALIDATE_PATH: Final = f"/validate{OUTAGE_HINT_PATH}"
 REVOCATION_PATH: Final = "/validate/revocation"
-# This is not below /validate, where the pods of an earlier release would decide, and might deny.
 REMOVAL_PATH: Final = "/removals"
 
 # A long selector is slow, since the API server validates each name in it whenever it parses it.
@@ -110,17 +109,6 @@ class ClusterConfig:
     """Kinds and objects that own data."""
     agents_only: tuple[str, ...] = ()
     """Namespaces whose ServiceAccounts are all agents (policies/shards.py)."""
-    older_webhooks: bool = False
-    """Whether a webhook pod without the endpoint for the agent rules may answer.
-
-    That happens during an upgrade from a release without that endpoint, or a rollback to one.
-    """
-    older_selectors: bool = False
-    """Whether the stored webhook configuration selects custom resources by the agent label.
-
-    This release builds no such entries, so they are left from before an upgrade. Until they are
-    replaced, every change by an agent must get that label.
-    """
     may_hibernate: bool = False
     """Whether Gardener runs the cluster, and may hibernate it."""
     split_webhooks: bool = False
@@ -306,9 +294,8 @@ def build_validating_policy(
     spec: Json,
     *,
     actions: Sequence[str] = ("Deny",),
-    binding_name: str = "",
 ) -> list[AdmissionObject]:
-    """Build a ValidatingAdmissionPolicy and its binding, which by default has the same name.
+    """Build a ValidatingAdmissionPolicy and its binding, which has the same name.
 
     Our policies have no parameters. The API server handles an error about a parameter before it
     evaluates matchConditions: until it has read the parameter, it denies everybody's matching
@@ -326,7 +313,7 @@ def build_validating_policy(
     if selectors["namespaceSelector"] or selectors["objectSelector"]:
         bound["matchResources"] = selectors
     policy = _build_manifest(cluster_config, kind, name, spec=ruled)
-    binding = _build_manifest(cluster_config, f"{kind}Binding", binding_name or name, spec=bound)
+    binding = _build_manifest(cluster_config, f"{kind}Binding", name, spec=bound)
     return [AdmissionObject(policy), AdmissionObject(binding)]
 
 

@@ -23,7 +23,6 @@ from countersign.api.names import (
     MAX_REQUEST_REASON,
     WRITE_ACCESS_RESOURCE,
 )
-from countersign.api.sentences import OPERATOR_OWNS_STATUS
 from countersign.kube.cel import join_with_and, join_with_or, negate, quote_string
 from countersign.policies.matching import USERNAME, build_is_human_cel
 from countersign.policies.narrow_updates import (
@@ -117,7 +116,7 @@ def build_request_and_approval_write_policies(
                 join_with_or(
                     negate(build_subresource_is_cel("status")), by_operator, ONLY_ADDS_SUSPENSION
                 ),
-                f"{OPERATOR_OWNS_STATUS} of its objects. Change the spec instead.",
+                "Only Countersign's operator writes the status of its objects. Change the spec instead.",
             ),
             SUSPENSION_IMMUTABLE_VALIDATION,
             build_validation(

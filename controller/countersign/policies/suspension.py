@@ -19,7 +19,6 @@ from countersign.kube.cel import (
     quote_string_list,
 )
 from countersign.kube.document import Json
-from countersign.kube.owner import OWNER_CLUSTER_ROLE
 from countersign.policies.matching import build_object_name_cel
 from countersign.policies.narrow_updates import (
     MAX_MANAGED_FIELDS,
@@ -87,10 +86,7 @@ def build_suspension_policies(
         ]
         if len(shards) == 1
         else [],
-        "variables": [
-            build_variable("maintained", _build_operator_can_delete_policy_cel(cluster_config)),
-            build_variable("renews", _build_lease_renewal_cel()),
-        ],
+        "variables": [build_variable("renews", _build_lease_renewal_cel())],
         "validations": [
             validation
             for suspension, agents in groups.items()
@@ -128,21 +124,7 @@ def _build_suspension_validations(
 
 
 def _build_denying_validation(condition_cel: str, message: str) -> Json:
-    return build_validation(negate(join_with_and(condition_cel, "variables.maintained")), message)
-
-
-def _build_operator_can_delete_policy_cel(cluster_config: ClusterConfig) -> str:
-    """CEL: whether the operator may delete this policy.
-
-    After a rollback to a version without suspensions it may not, and nobody could resume an agent.
-    So the policy then denies nothing.
-    """
-    check = (
-        f"authorizer.serviceAccount({quote_string(cluster_config.namespace)}, {quote_string(OWNER_CLUSTER_ROLE)})"
-        ".group('admissionregistration.k8s.io').resource('validatingadmissionpolicies')"
-        f".name({quote_string(POLICY)}).check('delete')"
-    )
-    return join_with_or(f"{check}.allowed()", f"{check}.errored()")
+    return build_validation(negate(condition_cel), message)
 
 
 def _build_renew_time_cel(lease: str) -> str:

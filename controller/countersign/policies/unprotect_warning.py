@@ -2,8 +2,7 @@
 
 It warns the client, and writes to the audit log, when a namespace leaves an environment or one of
 the last reviewers is removed. In Audit mode it also warns about the ownerReferences on a namespace
-that Enforce mode will deny. The warning that a volume's Retain is temporary is here too, because
-after a rollback the operator could not delete a policy with a new name.
+that Enforce mode will deny. The warning that a volume's Retain is temporary is here too.
 
 Under `protectFrom: Agents`, people may change a namespace's labels, and the API server does not
 call the webhook. But a mutating policy or webhook could have removed a label from a person's

@@ -4,7 +4,7 @@ from collections import Counter
 from collections.abc import Iterable, Mapping
 from datetime import datetime
 
-from countersign.api.sentences import parse_quorum_notes
+from countersign.api.outcomes import TOO_FEW_REVIEWERS
 from countersign.api.shortfalls import describe_restriction, describe_shortfalls
 from countersign.api.status_types import Cause
 from countersign.presentation.change_requests import format_short_duration, join_truncated
@@ -72,8 +72,12 @@ def _explain_uncounted_approvals(change_request: RequestView) -> str:
 def describe_missing_approvals(change_request: RequestView) -> Fact:
     if not change_request.is_pending:
         return Fact("Missing", [])
-    shortfalls = describe_shortfalls(change_request.shortfalls)
-    return make_titled_fact("Missing", *shortfalls, *parse_quorum_notes(change_request.message))
+    notes = describe_shortfalls(change_request.shortfalls)
+    if change_request.why_extra_approval:
+        notes.append(change_request.why_extra_approval.note)
+    if change_request.has_too_few_reviewers:
+        notes.append(TOO_FEW_REVIEWERS)
+    return make_titled_fact("Missing", *notes)
 
 
 def list_request_details(

@@ -13,7 +13,7 @@ change, since an agent could hide them behind many lines.
 from datetime import datetime
 from typing import Final
 
-from countersign.api.outcomes import SHARED_AGENT_NOTE, Outcome, UsageState
+from countersign.api.outcomes import ExtraApproval, Outcome, UsageState
 from countersign.api.sentences import parse_access_notes
 from countersign.api.usernames import omit_short_names
 from countersign.kube.words import format_truncated_list
@@ -248,7 +248,7 @@ def format_requester(change_request: RequestView) -> str:
     if sponsors:
         who += f", sponsored by {sponsors}"
     if change_request.is_from_shared_agent:
-        who += f". {SHARED_AGENT_NOTE}"
+        who += f". {ExtraApproval.SHARED_AGENT.note}"
     return who
 
 

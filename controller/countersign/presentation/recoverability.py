@@ -32,7 +32,7 @@ _DISPLAYED: Final = {
         "the data that Countersign has retained under this name"
     ),
 }
-"""Phrases of `status.kept`, which must stay for released plugins, and how they are displayed."""
+"""Phrases that stored requests have in `status.retention`, and how they are displayed."""
 _UNITS: Final = ("bytes", "KiB", "MiB", "GiB", "TiB")
 
 

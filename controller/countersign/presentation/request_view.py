@@ -19,7 +19,7 @@ from countersign.api.names import (
     GROUP,
     WRITE_ACCESS_RESOURCE,
 )
-from countersign.api.outcomes import Outcome, UsageState
+from countersign.api.outcomes import ExtraApproval, Outcome, UsageState
 from countersign.api.retention import Retention
 from countersign.api.shortfalls import Shortfall, read_shortfalls
 from countersign.api.status import (
@@ -43,6 +43,7 @@ from countersign.kube.times import parse_optional_time
 WITHDRAWN: Final = "Withdrawn"
 """The displayed state of a withdrawn request. Its `status.outcome` is Expired."""
 
+_EXTRA_APPROVALS: Final = {reason.value: reason for reason in ExtraApproval}
 _USES: Final = {use.value: use for use in UsageState}
 _EMPTY_KEY_LIST: Final = re.compile(r"spec\.(keys|confirmingKeys): (\{} -> absent|absent -> \{})")
 _LONG_AGO: Final = datetime.fromtimestamp(0, UTC)
@@ -168,6 +169,8 @@ class RequestView(NamedTuple):
     required: int
     """The quorum now, which may differ from the one at the request's creation."""
     is_from_shared_agent: bool
+    why_extra_approval: ExtraApproval | None
+    has_too_few_reviewers: bool
     approvals: tuple[ApprovalView, ...]
     eligible_reviewers: tuple[str, ...] | None
     """None until the operator has written the status."""
@@ -281,6 +284,7 @@ def parse_change_request_view(document: JsonObject) -> RequestView:
     spec, status = get_mapping(document, "spec"), get_mapping(document, "status")
     annotations = get_string_map(document, "metadata", "annotations")
     conditions = read_conditions(status)
+    quorum = get_mapping(status, "quorum")
     outcome = get_string(status, "outcome") or Outcome.PENDING.value
     approvals = tuple(
         ApprovalView(
@@ -317,9 +321,11 @@ def parse_change_request_view(document: JsonObject) -> RequestView:
         cause=read_change_request_status_cause(status),
         settled_at=parse_optional_time(settled.last_transition_time) if settled else None,
         condition_reasons=frozenset(each.reason for each in conditions.values()),
-        approved=get_mapping(status, "quorum").get("approved", len(approvals)),
-        required=get_mapping(status, "quorum").get("required", spec.get("required", 1)),
-        is_from_shared_agent=get_mapping(status, "quorum").get("sharedAgent") is True,
+        approved=quorum.get("approved", len(approvals)),
+        required=quorum.get("required", spec.get("required", 1)),
+        is_from_shared_agent=quorum.get("sharedAgent") is True,
+        why_extra_approval=_EXTRA_APPROVALS.get(get_string(quorum, "extraApproval")),
+        has_too_few_reviewers=quorum.get("tooFewReviewers") is True,
         approvals=approvals,
         eligible_reviewers=(
             tuple(get_list(status, "eligibleReviewers")) if "eligibleReviewers" in status else None

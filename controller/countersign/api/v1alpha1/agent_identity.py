@@ -111,8 +111,8 @@ class AgentIdentitySpec(Closed):
             description="Set to Username if the agent authenticates with the username of the person who runs it. That person is then its sponsor."
         ),
     ] = None
-    # No default in the CRD: the API server would add it to every object. During an upgrade or after
-    # a rollback, pods of a release without `shared` would reject those for their unknown field.
+    # No CRD default: it would alter stored AgentIdentities, and so invalidate approvals of changes
+    # to them.
     shared: Annotated[
         StrictBool | None,
         Field(

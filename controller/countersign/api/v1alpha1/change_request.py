@@ -259,6 +259,17 @@ class QuorumModel(Closed):
         bool | None,
         Field(description="True if one of them is required because the agent is shared."),
     ] = None
+    extra_approval: Annotated[
+        str | None,
+        Field(
+            max_length=63,
+            description="Machine, UnknownUsername or SharedAgent if one of them is required because of who the requester is. Otherwise empty.",
+        ),
+    ] = None
+    too_few_reviewers: Annotated[
+        bool | None,
+        Field(description="True if the approvals of all eligible reviewers would not be enough."),
+    ] = None
 
 
 class ShortfallModel(Closed):

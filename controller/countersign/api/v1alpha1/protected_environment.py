@@ -307,9 +307,7 @@ class ProtectedEnvironmentSpec(Closed):
             f"{render_duration(DEFAULT_KEEP_DELETED)}. With 0s, no volumes are retained, but the objects of an approved deletion can still be copied for a day."
         ),
     ] = None  # no CRD default: it would alter stored ProtectedEnvironments, and so invalidate approvals of changes to them
-    # The next four fields have no CRD default, which the API server would add to every object.
-    # During an upgrade or after a rollback, pods of a release without these fields would reject
-    # those objects.
+    # The next four fields have no CRD default either.
     agent_writes: Annotated[
         AgentWrites | None,
         Field(

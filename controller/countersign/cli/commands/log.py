@@ -16,11 +16,9 @@ from countersign.cli.commands.log_deletions import deletions_command
 from countersign.cli.commands.log_filters import (
     add_filter_arguments,
     parse_arguments_and_filter,
-    parse_start_argument,
 )
 from countersign.cli.commands.log_input import (
     build_log_parser,
-    keep_abbreviation,
     print_and_return_status,
     read_logs,
     report_unusable_log,
@@ -108,7 +106,6 @@ def _build_show_parser() -> argparse.ArgumentParser:
         _SHOW_EXAMPLES,
     )
     add_filter_arguments(parser, "records")
-    keep_abbreviation(parser, "--s", "since", type=parse_start_argument)
     parser.add_argument(
         "-o",
         "--output",

@@ -8,7 +8,7 @@ from collections.abc import Callable, Generator, Iterable, Iterator, Sequence
 from contextlib import closing
 from io import BufferedReader
 from pathlib import Path
-from typing import Any, BinaryIO, Final
+from typing import BinaryIO, Final
 
 from countersign.cli.arguments import build_command_parser
 from countersign.cli.console.program_name import get_program_name
@@ -27,7 +27,6 @@ _PROGRESS_DELAY_SECONDS: Final = 2.0
 
 def build_log_parser(name: str, description: str, examples: str = "") -> argparse.ArgumentParser:
     parser = build_command_parser(f"log {name}", description, examples)
-    parser.allow_abbrev = True  # Scripts may abbreviate these flags, such as --rot for --rotated
     source = parser.add_mutually_exclusive_group()
     source.add_argument(
         "files",
@@ -47,14 +46,6 @@ def build_log_parser(name: str, description: str, examples: str = "") -> argpars
 def wants_stored_log(options: argparse.Namespace) -> bool:
     """At a terminal, and without a file, the stored log is the default."""
     return bool(options.stored) or (not options.files and sys.stdin.isatty())
-
-
-def keep_abbreviation(parser: argparse.ArgumentParser, flag: str, dest: str, **how: Any) -> None:
-    """Accepts an abbreviation that became ambiguous when another flag was added.
-
-    For example, a script may use `--s` for `--since`, as was possible before `--stored` existed.
-    """
-    parser.add_argument(flag, dest=dest, default=argparse.SUPPRESS, help=argparse.SUPPRESS, **how)
 
 
 def read_logs(

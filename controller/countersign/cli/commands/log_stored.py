@@ -37,7 +37,7 @@ def fetch_stored_log(cluster: KubectlClient, now: datetime) -> StoredLog:
         if not error.is_not_found:
             raise
         raise NoRecordError(
-            "This cluster stores no decision log, because Countersign is not installed there, or is an older version. "
+            "This cluster stores no decision log, because Countersign is not installed there. "
             f"Check the context, or pass a log file: {MANUAL}operations/ship-the-decision-log.md#read-and-verify-the-decision-log"
         ) from None
     if log.is_empty:
@@ -88,7 +88,7 @@ def describe_completeness(log: StoredLog, running: Sequence[str] | None) -> Iter
         periods = [f"from {format_time(start)} to {format_time(end)}" for start, end in gaps[::-1]]
         yield (
             f"No process is known to have stored its records {format_truncated_list(periods, _MAX_GAPS_LISTED)}. "
-            "If Countersign ran without storing then, as after a rollback, only its pods' logs have those decisions."
+            "If Countersign ran without storing then, only its pods' logs have those decisions."
         )
 
 

@@ -19,7 +19,6 @@ from countersign.cli.arguments import build_kubectl
 from countersign.cli.cluster.kubectl import KubectlClient
 from countersign.cli.commands.log_input import (
     build_log_parser,
-    keep_abbreviation,
     pluralize,
     print_and_return_status,
     read_log,
@@ -77,13 +76,6 @@ class CheckedLog:
 def verify_command(arguments: Sequence[str]) -> int:
     parser = build_log_parser("verify", _DESCRIPTION)
     add_witness_arguments(parser)
-    parser.add_argument(
-        "--replicas",
-        metavar="PREFIX",
-        help="ignored; accepted so that existing scripts keep working",
-    )
-    keep_abbreviation(parser, "--a", "against")
-    keep_abbreviation(parser, "--re", "replicas")
     options = parser.parse_args(arguments)
     try:
         log = check_log(options)

@@ -63,7 +63,6 @@ _TIMEOUT_SECONDS: Final = 30.0
 _MAX_KUBECTL_PROCESSES: Final = 8
 _MAX_NAMES_LISTED: Final = 10
 _NO_PERMISSION: Final = "You do not have permission to suspend agents. Ask a cluster administrator, or somebody with the ClusterRole countersign-suspend."
-_OLD_VERSION_ERROR: Final = "This cluster's version of Countersign cannot suspend agents. Upgrade it. To stop the agent now, delete its role bindings."
 _DELETED: Final = (
     "Somebody has just deleted the AgentIdentity, and only a registered agent can be suspended."
 )
@@ -186,8 +185,7 @@ def _write_suspensions(
 ) -> dict[str, Suspension]:
     """Suspends the agents that are not suspended yet. Returns each agent's stored suspension.
 
-    An agent is omitted if it was deleted, or if the cluster runs a release without suspensions,
-    which lets only the operator write an AgentIdentity's status. Raises CountersignError.
+    An agent is omitted if it was deleted. Raises CountersignError.
     """
     active = [name for name, each in agents.items() if not is_suspended(each)]
     written = {
@@ -209,12 +207,11 @@ def _write_suspensions(
     # Somebody else may have suspended or deleted one of the agents concurrently.
     agents = {name: each for name, each in list_identities(cluster).items() if name in agents}
     stored = {name: parse_suspension(each) for name, each in agents.items() if is_suspended(each)}
-    for error in errors if len(stored) < len(agents) else ():
-        if error.is_rbac_denial:
-            raise CountersignError(_NO_PERMISSION) from error
-        if sentences.OPERATOR_OWNS_STATUS not in error.answer:
-            raise error
-    return stored
+    if len(stored) == len(agents):
+        return stored
+    if errors[0].is_rbac_denial:
+        raise CountersignError(_NO_PERMISSION) from errors[0]
+    raise errors[0]
 
 
 @dataclass(frozen=True, slots=True)
@@ -341,12 +338,7 @@ def _print_unproven_agents(
         registered = list_identities(cluster)
     by_cause: dict[str, list[str]] = {}
     for name in names:
-        if name not in registered:
-            cause = _DELETED
-        elif name not in stored:
-            cause = _OLD_VERSION_ERROR
-        else:
-            cause = fault
+        cause = fault if name in stored and name in registered else _DELETED
         by_cause.setdefault(cause, []).append(name)
     for cause, affected in by_cause.items():
         listed = format_truncated_list(affected, _MAX_NAMES_LISTED)

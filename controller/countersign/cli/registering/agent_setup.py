@@ -73,8 +73,7 @@ def build_agent_manifests(
             for place in read_namespaces
         ),
         # Change requests are cluster-scoped. Without this binding, the agent could not read whether
-        # its requests were approved. An agent that only reads has it too, because older plugins
-        # give cluster-wide write access to an agent without it.
+        # its requests were approved.
         *([build_change_request_role_binding(name, account)] if named_namespaces else []),
         *(
             _build_rbac_for_running_agent(name, namespace, users_who_may_run)

@@ -1,8 +1,8 @@
 """Finds the periods in which no process is known to have stored its records.
 
-A release that writes its records only to stdout, as may run after a rollback, leaves no trace in
-the stored log. But a process that stores does so from its start. So the log covers the time from
-each process's first batch to its last, or until now if it still runs.
+A process that writes its records only to stdout, as with `decisionLog.stored=false`, leaves no
+trace in the stored log. But a process that stores does so from its start. So the log covers the
+time from each process's first batch to its last, or until now if it still runs.
 """
 
 from collections.abc import Collection

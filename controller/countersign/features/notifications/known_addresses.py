@@ -2,9 +2,6 @@
 
 Otherwise somebody could remove an address and restart the operator, and the reviewer would never be
 notified of the removal.
-
-The progress of deletions.py is in an annotation, and not under a reserved key of the Secret. After
-a rollback, an operator that announces no deletions would take that key for a recipient's name.
 """
 
 import base64

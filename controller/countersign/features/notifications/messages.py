@@ -7,7 +7,7 @@ from collections.abc import Iterable, Sequence
 from datetime import datetime
 from typing import Final
 
-from countersign.api.outcomes import SHARED_AGENT_NOTE, Outcome, ReviewerVerdict
+from countersign.api.outcomes import ExtraApproval, Outcome, ReviewerVerdict
 from countersign.api.protected_kinds import SCALABLE_KINDS, SERVICES
 from countersign.api.types import Approval, ChangeRequest
 from countersign.api.usernames import omit_short_names
@@ -251,7 +251,9 @@ def _list_facts(request: RequestView, now: datetime) -> list[Fact]:
     listed = _join_truncated(["".join(line) for line in changes.lines])
     return [
         describe_environments(request),
-        make_titled_fact("Approvals", SHARED_AGENT_NOTE if request.is_from_shared_agent else ""),
+        make_titled_fact(
+            "Approvals", ExtraApproval.SHARED_AGENT.note if request.is_from_shared_agent else ""
+        ),
         describe_missing_approvals(request),
         *(Fact(WARNING, [each.line]) for each in list_warnings(request, now)),
         describe_access_notes(request),

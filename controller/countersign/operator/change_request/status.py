@@ -7,7 +7,7 @@ from typing import Any
 from countersign.api import sentences
 from countersign.api.digests import compute_deletion_digest, compute_write_digest
 from countersign.api.names import GROUP, REASON_NOT_NEEDED, REASON_TARGET_CHANGED, VERSION
-from countersign.api.outcomes import SHARED_AGENT_NOTE, Outcome, ReviewerVerdict
+from countersign.api.outcomes import TOO_FEW_REVIEWERS, ExtraApproval, Outcome, ReviewerVerdict
 from countersign.api.protected_kinds import CONFIG_KINDS, SCALABLE_KINDS, SERVICES
 from countersign.api.shortfalls import describe_shortfalls, render_shortfall
 from countersign.api.status_types import Cause
@@ -90,8 +90,8 @@ def _was_scaled_to_zero_or_lost_address(live_object: JsonObject, request: Change
     (docs/reference/decision-rules.md).
     """
     if request.target.kind in SCALABLE_KINDS:
-        # Today, a scale to zero is stored with the operation UPDATE. Earlier releases stored it as
-        # a deletion request without `replicas`, so such a request may stand for a scale to zero.
+        # A scale to zero gets the operation UPDATE. But a stored deletion request without
+        # `replicas` may stand for one too.
         stopped = (
             get_mapping(live_object, "spec").get("replicas") == 0
             and request.change.replicas is None
@@ -218,9 +218,9 @@ def _describe_pending_request(request: ChangeRequest, state: RequestState) -> st
     if state.shorter_access:
         parts.insert(0, f"Approval would grant access {state.shorter_access}.")
     if tally.why_extra_approval:
-        parts.append(tally.why_extra_approval)
+        parts.append(tally.why_extra_approval.note)
     if tally.has_too_few_reviewers:
-        parts.append(sentences.TOO_FEW_REVIEWERS)
+        parts.append(TOO_FEW_REVIEWERS)
     if tally.invalid:
         first_reason = next(iter(tally.invalid.values()))
         parts.append(f"One Approval does not count: {first_reason}")
@@ -257,7 +257,9 @@ def build_change_request_status_update(
         "quorum": {
             "approved": tally.displayed_approval_count,
             "required": tally.required,
-            "sharedAgent": tally.why_extra_approval == SHARED_AGENT_NOTE,
+            "sharedAgent": tally.why_extra_approval is ExtraApproval.SHARED_AGENT,
+            "extraApproval": tally.why_extra_approval or "",
+            "tooFewReviewers": tally.has_too_few_reviewers,
         },
         "approvals": [_render_vote(vote) for vote in tally.votes],
         "eligibleReviewers": list(tally.eligible),

@@ -52,10 +52,8 @@ from countersign.policies.objects import (
     get_collection_path,
 )
 from countersign.policies.self_protection.fallback import build_fallback_policies_for_webhooks
-from countersign.policies.self_protection.webhook_shape import (
-    MUTATED_CONFIGURATION_MESSAGE,
-    build_same_webhook_structure_cel,
-)
+from countersign.policies.self_protection.policies import SELF_PROTECTION_POLICIES
+from countersign.policies.self_protection.webhook_shape import build_same_webhook_structure_cel
 
 _OWNER_PATH: Final = f"/apis/rbac.authorization.k8s.io/v1/clusterroles/{OWNER_CLUSTER_ROLE}"
 _CONFIGURATION_PATH: Final = (
@@ -203,7 +201,7 @@ class AdmissionObjectWriter:
         changed = [each for each in policies if self._needs_write(each)]
         # The policies that check the webhook configuration's structure are written last. This
         # module's docstring says why.
-        frames = [each for each in changed if MUTATED_CONFIGURATION_MESSAGE in str(each.body)]
+        frames = [each for each in changed if each.name in SELF_PROTECTION_POLICIES]
         errors = await self._apply_all([each for each in changed if each not in frames], semaphore)
         errors += await self._apply_all(frames, semaphore)
         if len(errors) < len(changed):
@@ -395,7 +393,7 @@ class AdmissionObjectWriter:
             try:
                 await self._apply_once(desired_object)
             except ApiError as error:
-                if MUTATED_CONFIGURATION_MESSAGE not in str(error) or attempt == attempts:
+                if error.denying_policy not in SELF_PROTECTION_POLICIES or attempt == attempts:
                     raise
                 await asyncio.sleep(self._pause)
             else:
@@ -452,7 +450,7 @@ class AdmissionObjectWriter:
             if error.status != _FORBIDDEN:
                 return error
             _log.warning(
-                "%s is a guard from another release and is not updated: upgrade to that release, or delete it (%s)",
+                "%s is obsolete, but the operator may not delete it, so delete it yourself (%s)",
                 path,
                 error,
             )

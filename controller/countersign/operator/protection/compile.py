@@ -30,11 +30,6 @@ from countersign.kube.cel import TRUE
 from countersign.kube.document import JsonObject, get_list, get_string
 from countersign.operator.protection.apply import AdmissionObjectWriter
 from countersign.operator.protection.label_policy import LabelPolicyWriter
-from countersign.operator.protection.versions import (
-    WebhookPods,
-    are_custom_resources_selected_by_label,
-    is_webhook_configuration_outdated,
-)
 from countersign.policies.agent_label import build_label_policies
 from countersign.policies.agent_tokens import build_agent_token_policies
 from countersign.policies.controller_accounts import build_controller_account_policies
@@ -148,8 +143,6 @@ class AdmissionCompiler:
         # No group is ever removed, because an API server that has just started may omit some.
         self._api_groups: set[str] = set()
         self._observed = observed
-        self._older_selectors = True  # until the stored webhook configuration shows otherwise
-        self._webhook_pods = WebhookPods(api, namespace)
         self._reads: dict[str, tuple[float, JsonObject]] = {}  # each path's expiry and answer
         self._label_policy = LabelPolicyWriter(writer, clock)
         # The compiled admission objects, cached with and without the MutatingAdmissionPolicy: while
@@ -179,15 +172,12 @@ class AdmissionCompiler:
             return ()
         served = get_list(await self._api.get("/apis"), "groups")
         self._api_groups.update(get_string(group, "name") for group in served)
-        mutating, founders, privileged_accounts, older, system = await asyncio.gather(
+        mutating, founders, privileged_accounts, system = await asyncio.gather(
             self._supports_mutating_policies(),
             self._discover_served_kinds(served, {*NAMESPACE_OWNER_KINDS, *self._owners}),
             self._get_privileged_accounts(identities, environments),
-            self._webhook_pods.is_any_outdated(),
             self._read_cached("/api/v1/namespaces/kube-system"),
         )
-        if self._older_selectors:
-            self._older_selectors = await are_custom_resources_selected_by_label(self._api)
         cluster_config = ClusterConfig(
             owner,
             self._namespace,
@@ -209,12 +199,9 @@ class AdmissionCompiler:
             exempt_finalizers=self._exempt_finalizers,
             is_enforced_cel=is_enforced_cel,
             observed=self._observed(),
-            older_webhooks=older,
-            older_selectors=self._older_selectors,
             may_hibernate=bool(get_string(system, "metadata", "labels", "gardener.cloud/purpose")),
             agents_only=tuple(sorted(agent_only_namespaces)),
         )
-        is_first = self.cluster_config is None
         compile_for = partial(
             self._build_admission_objects_cached,
             identities,
@@ -229,19 +216,6 @@ class AdmissionCompiler:
         ):
             cluster_config = replace(cluster_config, mutating=False)
             made, left_out = await compile_for(cluster_config)
-        if is_first and await is_webhook_configuration_outdated(self._api):
-            # During an upgrade, admission policies must enforce each restriction on agents until
-            # the webhook configuration covers it. This includes restrictions that move to the
-            # webhook from a policy that is not deleted.
-            await self._writer.apply_admission_objects(
-                build_admission_objects(
-                    replace(cluster_config, older_webhooks=True),
-                    identities,
-                    environments,
-                    reviewers,
-                    privileged_accounts,
-                )
-            )
         self.cluster_config = cluster_config
         await self._writer.apply_admission_objects(made)
         return left_out

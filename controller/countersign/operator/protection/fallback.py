@@ -16,10 +16,8 @@ from countersign.operator.protection.diff import (
 )
 from countersign.operator.protection.unconfirmed import UnconfirmedWrites
 from countersign.policies.objects import AdmissionObject
-from countersign.policies.self_protection.webhook_shape import (
-    MUTATED_CONFIGURATION_MESSAGE,
-    build_same_webhook_structure_cel,
-)
+from countersign.policies.self_protection.policies import SELF_PROTECTION_POLICIES
+from countersign.policies.self_protection.webhook_shape import build_same_webhook_structure_cel
 
 RETRY_SECONDS: Final = 60.0
 """How long the operator retries after transient errors, before it falls back."""
@@ -76,7 +74,7 @@ class FallbackSwitch:
         They deny a webhook configuration with a new structure until the API server has stored and
         loaded their new version.
         """
-        if MUTATED_CONFIGURATION_MESSAGE not in str(error):
+        if error.denying_policy not in SELF_PROTECTION_POLICIES:
             return False
         if self._stored is None:
             return True

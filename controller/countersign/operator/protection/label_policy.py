@@ -75,7 +75,7 @@ class LabelPolicyWriter:
 class LabellingStatusReconciler:
     """Reports in the environment `default` that objects get no labels.
 
-    The condition is absent while they do, so that a rollback leaves nothing stale behind.
+    The condition is absent while they do.
     """
 
     def __init__(self, statuses: StatusWriter, get_error: Callable[[], ApiError | None]) -> None:

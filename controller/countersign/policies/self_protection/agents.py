@@ -9,7 +9,7 @@ or drop requests before authorization, such as the operator's repairs or a revie
 from collections.abc import Sequence
 from typing import Final
 
-from countersign.api.history import get_history_namespace
+from countersign.api.history import INSIDE_POLICY, get_history_namespace
 from countersign.api.names import GROUP, RBAC
 from countersign.kube.cel import (
     join_with_and,
@@ -40,7 +40,6 @@ from countersign.policies.self_protection.undo_data import build_undo_data_valid
 from countersign.policies.shards import AgentShard
 
 NAME: Final = "countersign-agents"
-NAME_INSIDE: Final = "countersign-agents-inside"
 _FLOW_CONTROL_RESOURCES: Final = (
     "flowschemas",
     "flowschemas/status",
@@ -201,4 +200,4 @@ def _build_countersign_namespace_policy(
             *build_undo_data_validations(cluster_config),
         ],
     }
-    return build_validating_policy(cluster_config, NAME_INSIDE, spec)
+    return build_validating_policy(cluster_config, INSIDE_POLICY, spec)

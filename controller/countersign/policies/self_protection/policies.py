@@ -54,6 +54,7 @@ from countersign.policies.self_protection.webhook_shape import (
 
 NAME: Final = "countersign-guards"
 SECOND_NAME: Final = "countersign-guards-2"
+SELF_PROTECTION_POLICIES: Final = (NAME, SECOND_NAME)
 _PREFIX: Final = "countersign-"
 _WEBHOOK_CONFIGURATIONS: Final = (
     "validatingwebhookconfigurations",

@@ -160,7 +160,7 @@ def collect_findings(
         check_agents_list_their_namespaces,
         check_pod_security,
     )
-    from countersign.cli.commands.doctor.people import check_people, doubt_held_user  # noqa: PLC0415  # Imported lazily, like the next
+    from countersign.cli.commands.doctor.people import check_people  # noqa: PLC0415  # Imported lazily, like the next
     from countersign.cli.commands.doctor.proof import (  # noqa: PLC0415  # Imported lazily: the schemas are slow to load, and `--help` does not need them
         check_deletion_is_denied,
         has_webhook_configuration,
@@ -237,7 +237,7 @@ def collect_findings(
         if get_name(environment) not in empty_environments
     ]
     people_finding = check_humans_require_approval(environments_in_use)
-    agents = [doubt_held_user(read_agent(identity)) for identity in identities]
+    agents = [read_agent(identity) for identity in identities]
     objects = ClusterObjects(
         own_namespace,
         environments,

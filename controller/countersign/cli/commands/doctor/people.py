@@ -6,7 +6,7 @@ from datetime import datetime
 from countersign.api.names import GROUP, MANUAL
 from countersign.api.types import Subject, SubjectKind
 from countersign.api.usernames import casefold_username
-from countersign.api.views import AgentView, ConditionsView, read_agent, read_reviewer
+from countersign.api.views import read_agent, read_reviewer
 from countersign.cache.store import parse_or_substitute
 from countersign.cli.cluster.access import (
     RbacObjects,
@@ -25,7 +25,6 @@ from countersign.decision.identify import is_machine_username
 from countersign.decision.registration import do_new_reviewers_need_approval
 from countersign.decision.snapshot import Snapshot
 from countersign.kube.document import JsonObject, get_name
-from countersign.rbac.assess import UNKNOWN_GROUPS_MESSAGE
 from countersign.rbac.evaluate import PermissionScope, Rbac, RoleRef, find_permission_scopes
 from countersign.rbac.objects import parse_binding
 
@@ -54,24 +53,6 @@ def check_people(
     yield from _check_sponsors_usernames(objects.identities, reviewers)
     if any(each.requires_write_access for each in snapshot.environments.values()):
         yield from _check_sponsors_may_withdraw(snapshot, rbac, fetch_username(cluster))
-
-
-def doubt_held_user(agent: AgentView) -> AgentView:
-    """Changes the condition Held from True to Unknown if one of the agent's subjects is a User.
-
-    The operator cannot see a user's groups, and says so with the reason GroupsUnknown. An operator
-    of a release without that reason writes Held=True instead.
-    """
-    held = agent.conditions.current.get("Held")
-    is_user = any(subject.kind == SubjectKind.USER for subject in agent.subjects)
-    if not (is_user and held and held.status == "True"):
-        return agent
-    unknown = held._replace(
-        status="Unknown", reason="GroupsUnknown", message=UNKNOWN_GROUPS_MESSAGE
-    )
-    by_type, current = agent.conditions
-    conditions = ConditionsView({**by_type, "Held": unknown}, {**current, "Held": unknown})
-    return agent._replace(conditions=conditions)
 
 
 def _check_sponsors_usernames(

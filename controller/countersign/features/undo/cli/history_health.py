@@ -3,9 +3,9 @@
 from collections.abc import Iterator, Sequence
 from typing import Final
 
-from countersign.api.history import METADATA_DROPPED
 from countersign.api.names import API_ROOT, DEFAULT_ENVIRONMENT
-from countersign.api.retention import HISTORY_WRITABLE
+from countersign.api.retention import HISTORY_WRITABLE, REASON_METADATA_DROPPED
+from countersign.api.status_types import StatusCondition
 from countersign.api.views import read_environment
 from countersign.cli.cluster.kubectl import KubectlClient, KubectlError
 from countersign.cli.commands.doctor.setup import Finding, FindingState
@@ -32,9 +32,10 @@ def read_history_write_error(cluster: KubectlClient) -> str:
     """Returns the operator's message on why changes are not recorded, or "" if none can be read."""
     path = f"{API_ROOT}/protectedenvironments/{DEFAULT_ENVIRONMENT}"
     try:
-        return _get_history_write_error(cluster.send_raw_request("get", path))
+        failure = _find_write_failure(cluster.send_raw_request("get", path))
     except KubectlError:
         return ""
+    return failure.message if failure else ""
 
 
 def check_history_writable(
@@ -48,15 +49,16 @@ def check_history_writable(
     for environment in environments:
         if get_name(environment) != DEFAULT_ENVIRONMENT:
             continue
-        if message := _get_history_write_error(environment):
+        if failure := _find_write_failure(environment):
+            is_lasting = failure.reason == REASON_METADATA_DROPPED
             yield Finding(
-                FindingState.FAILED if METADATA_DROPPED in message else FindingState.CHECK,
-                message,
+                FindingState.FAILED if is_lasting else FindingState.CHECK,
+                failure.message,
                 f"exempt Countersign and its namespace {history_namespace} "
                 "from the policy or quota named above.",
             )
 
 
-def _get_history_write_error(environment: JsonObject) -> str:
+def _find_write_failure(environment: JsonObject) -> StatusCondition | None:
     writable = read_environment(environment).conditions.get(HISTORY_WRITABLE)
-    return writable.message if writable.status == "False" else ""
+    return writable if writable.status == "False" else None

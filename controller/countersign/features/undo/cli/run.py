@@ -40,7 +40,6 @@ from countersign.features.undo.cli.read.history_filter import (
 from countersign.features.undo.cli.read.history_reader import HistoryReader
 from countersign.features.undo.cli.read.history_store import (
     HISTORY_OFF,
-    HistoryStore,
     find_history_store,
 )
 from countersign.features.undo.cli.read.kinds import ServedKinds
@@ -56,7 +55,6 @@ from countersign.features.undo.cli.report.findings import (
 from countersign.features.undo.cli.report.plan import PlanDetails, print_plan
 from countersign.features.undo.cli.select.advice import suggest_authors, suggest_matching_filters
 from countersign.features.undo.cli.select.arguments import add_possible_reasons
-from countersign.features.undo.cli.select.deletions import list_records_named
 from countersign.features.undo.cli.select.selection import Selection, SelectionKind
 from countersign.features.undo.cli.verify.custom_resources import (
     list_warnings_of_steps,
@@ -103,7 +101,7 @@ def undo_changes(
     Raises CountersignError.
     """
     # Step 1: read
-    context = _open_context(cluster, terminal, history_filter, now, options)
+    context = _open_context(cluster, terminal, now, options)
 
     # Step 2: select. Progress begins only here, so that it does not cover the prompt of a login.
     terminal.set_progress("Reading the history ...")
@@ -224,21 +222,11 @@ def _forecast_undo(
 
 
 def _open_context(
-    cluster: KubectlClient,
-    terminal: Terminal,
-    history_filter: HistoryFilter,
-    now: datetime,
-    options: UndoOptions,
+    cluster: KubectlClient, terminal: Terminal, now: datetime, options: UndoOptions
 ) -> Context:
     records, store = run_concurrently(
         lambda: list_deletion_records(cluster, terminal), lambda: find_history_store(cluster)
     )
-    # A rollback to a chart without the history removes the ClusterRoleBinding by which we find the
-    # history, but not its entries. A record with a `scope` proves that there was a history.
-    if not store.is_installed and len(history_filter.names) == 1:
-        for record in list_records_named(records, history_filter.qualify(history_filter.names[0])):
-            if record.scope:
-                store = HistoryStore(record.own_namespace)
     if options.without or options.allow:
         options = options._replace(short_names=ServedKinds(cluster).map_short_names())
     reader = HistoryReader(cluster, store)

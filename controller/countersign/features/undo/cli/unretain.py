@@ -1,7 +1,7 @@
 """`kubectl countersign unretain`: restores the original reclaim policy of bound volumes.
 
 That is the policy that they had before `retainVolumes: Always`. The command writes with the user's
-own credentials, so it also works after an uninstallation or a rollback.
+own credentials, so it also works after an uninstallation.
 """
 
 import json
@@ -20,7 +20,7 @@ from countersign.features.undo.cli.dialog import explain_permission_errors
 from countersign.kube.document import get_name, get_string, get_uid, is_terminating
 
 _EXAMPLES: Final = """\
-  {program} unretain    after an uninstallation or a rollback"""
+  {program} unretain    after an uninstallation"""
 
 
 def unretain_command(arguments: Sequence[str]) -> int:

@@ -64,7 +64,7 @@ def overlaps(first: Period | Gap, second: Period | Gap) -> bool:
 class Coverage:
     def __init__(self) -> None:
         self.unknown = [Period(BEGINNING, FOREVER)]
-        """When no evidence was kept: nothing was always recorded, or an older release ran."""
+        """When no evidence was kept, as while nothing was always recorded."""
         self.served: list[Period] = []
         """When a replica was ready."""
         self.replicas: dict[str, Period] = {}
@@ -110,14 +110,6 @@ class Coverage:
 
     def end_open_gaps(self, end: datetime) -> None:
         self.gaps = [gap._replace(end=end) if gap.end == FOREVER else gap for gap in self.gaps]
-
-    def note_rollback(self) -> None:
-        """Mark the time since the operator's last write as unknown, because an older release ran.
-
-        A rollback takes the permission to write from all processes, so none could report its end.
-        """
-        self.end_open_gaps(self.checked)
-        self.unknown.append(Period(self.checked - LONGEST_SILENCE, FOREVER))
 
 
 def join_periods(periods: Iterable[Period]) -> list[Period]:

@@ -1,8 +1,8 @@
 """Adds to the evidence of recording (coverage.py) what no webhook replica can know.
 
-The operator notes when recording was off, when an older release ran, and when the API server could
-not reach the webhook. It learns that from the live webhook configuration, and from the *heartbeat*,
-a dry run that the API server sends on to the webhook (operator/webhook_probe.py).
+The operator notes when recording was off, and when the API server could not reach the webhook. It
+learns that from the live webhook configuration, and from the *heartbeat*, a dry run that the API
+server sends on to the webhook (operator/webhook_probe.py).
 """
 
 import asyncio
@@ -25,7 +25,7 @@ from countersign.features.undo.history.coverage import (
     Period,
 )
 from countersign.features.undo.history.coverage_store import CoverageStore
-from countersign.features.undo.history.webhook_configuration import BURST_TIMEOUT, NO_DRY_RUN
+from countersign.features.undo.history.webhook_configuration import BURST_TIMEOUT
 from countersign.kube.api import Clock
 from countersign.kube.document import JsonObject, get_list, get_name, get_string
 from countersign.kube.errors import CannotDecideError
@@ -39,7 +39,6 @@ _CLOCK_LAG: Final = timedelta(seconds=1)  # The API server tells its time in who
 class _Facts(NamedTuple):
     is_off: bool
     is_failing: bool
-    has_older_release_run: bool
 
 
 class CoverageMonitor:
@@ -61,7 +60,6 @@ class CoverageMonitor:
         self._get_horizon = get_horizon
         # The timeouts of the webhook entries `always*`, or None without a webhook configuration.
         self._timeouts: set[int] | None = None
-        self._has_older_release_run = False
         self._stored_outages = 0
         self._tried: _Facts | None = None
         self._due = 0.0
@@ -75,9 +73,6 @@ class CoverageMonitor:
             for entry in get_list(document, "webhooks"):
                 if get_string(entry, "name").startswith("always"):
                     self._timeouts.add(entry["timeoutSeconds"])
-                    # Every release that keeps evidence writes this condition.
-                    if NO_DRY_RUN not in get_list(entry, "matchConditions"):
-                        self._has_older_release_run = True
 
     async def run(self) -> None:
         while True:
@@ -90,7 +85,6 @@ class CoverageMonitor:
         facts = _Facts(
             is_off=self._timeouts == set(),
             is_failing=has_outage or self._timeouts != {BURST_TIMEOUT},
-            has_older_release_run=self._has_older_release_run,
         )
         if facts == self._tried and self._clock.monotonic() < self._due:
             return
@@ -100,13 +94,9 @@ class CoverageMonitor:
         self._due = self._clock.monotonic() + pause.total_seconds()
         if is_stored:
             self._stored_outages = outages
-            if facts.has_older_release_run:
-                self._has_older_release_run = False
 
     def _apply(self, facts: _Facts, coverage: Coverage) -> None:
         now = self._clock.now()
-        if facts.has_older_release_run:
-            coverage.note_rollback()
         coverage.end_open_gaps(now + _CLOCK_LAG)
         if facts.is_off:
             coverage.unknown.append(Period(now, FOREVER))

@@ -105,6 +105,6 @@ class CoverageReporter:
         now = self._observed_at  # A stall since then is not noted yet.
         if coverage.is_kept and not is_last:
             coverage.replicas[self._name] = Period(min([now, *self._backlog.values()]), now)
-        # Usually the operator does this, since only it can tell an outage from a rollback.
+        # Usually the operator does this. But the evidence must stay small while it is down.
         if len(coverage.served) + len(coverage.replicas) > MAX_ITEMS:
             coverage.settle(now - FAILOVER_TIME)

@@ -37,37 +37,23 @@ FORMAT: Final = "1"
 Readers skip entries of other versions, and ignore fields that they do not know.
 """
 ALWAYS: Final = "always"
-"""Replaces FORMAT on the entries of `recordDeletions: Always`, which have the same format.
-
-So an operator or a plugin that does not know that setting neither selects nor counts them.
-"""
+"""Replaces FORMAT on the entries of `recordDeletions: Always`, which have the same format."""
 HEADER_KEY: Final = ENTRY_KEY
 LABEL_RUN: Final = f"{GROUP}/undo-run"
 """The label on history entries that `undo` wrote. Its value is the name of that undo run."""
-LABEL_OWN: Final = f"{GROUP}/undo-own"
-"""Set on an undo run's entries, for plugins whose `undo --by` selects those without this label."""
 LABEL_FINISHED: Final = f"{GROUP}/undo-finished"
 """Marks an entry that records no change, but lists the changes that an undo run has reverted."""
 BODY_KEY: Final = "body.json.gz"
 CLUSTER_COPY_KEY: Final = "copy.json.gz"
-"""Replaces BODY_KEY if the entry `is_cluster_copy`.
-
-A plugin that does not know the header's key `clusterCopy` restores every body that it finds under
-BODY_KEY, even if the header says that it is lost.
-"""
+"""Replaces BODY_KEY if the entry `is_cluster_copy`."""
 REACH: Final = "reach"
 """The name of a ConfigMap, and of its data key, that stores the time of the newest evicted entry.
 
 The times are grouped by pool, and then by agent.
 """
 
-NEEDS_NEWER_PLUGIN: Final = "restoring it needs a newer version of kubectl countersign"
-"""Stored as `lost` in the header of an entry that `is_cluster_copy`, although it has a body.
-
-A plugin that does not know the header's key `clusterCopy` would restore such a copy out of order,
-and without asking. It does not find the body (CLUSTER_COPY_KEY), and prints this reason. An
-operator that does not know the key still counts the entry, and deletes it on expiry.
-"""
+_NOT_LOST: Final = "restoring it needs a newer version of kubectl countersign"
+"""A stored entry that `is_cluster_copy` may have this as `lost`, although it has a body."""
 NAME_TOO_LONG: Final = "its name is too long"
 """Stored as `lost` if the header has only the start of the object's name."""
 UNKNOWN_USER: Final = ""
@@ -250,7 +236,6 @@ class HistoryEntry(NamedTuple):
         return CLUSTER_COPY_KEY if self.is_cluster_copy else BODY_KEY
 
     def render_header_annotation(self) -> Json:
-        is_hidden = self.is_cluster_copy and not self.lost
         return {
             "at": render_time_microseconds(self.at),
             "until": render_time_microseconds(self.until),
@@ -262,7 +247,7 @@ class HistoryEntry(NamedTuple):
             "owners": list(self.owners),
             "size": self.size,
             "sealed": self.sealed,
-            "lost": NEEDS_NEWER_PLUGIN if is_hidden else self.lost,
+            "lost": self.lost,
             **({"terminating": True} if self.terminating else {}),
             **({"destroys": self.destroys} if self.destroys else {}),
             **({"created": render_time(self.created)} if self.created else {}),
@@ -315,7 +300,7 @@ def parse_history_entry(config_map: JsonObject) -> HistoryEntry | None:
             owners=tuple(get_list(head, "owners")),
             size=int(head["size"]),
             sealed=head["sealed"] is True,
-            lost="" if lost == NEEDS_NEWER_PLUGIN else lost,
+            lost="" if lost == _NOT_LOST else lost,
             terminating=head.get("terminating") is True,
             destroys=intern(get_string(head, "destroys")),
             has_gap=head.get("gap") is True,

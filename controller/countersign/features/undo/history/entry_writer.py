@@ -14,6 +14,7 @@ from countersign.features.undo.history.storage import (
     build_entry_config_map,
     build_secret_for_entry_body,
     generate_entry_name,
+    is_metadata_dropped_error,
     is_permanent_write_error,
     is_too_large_error,
 )
@@ -162,7 +163,7 @@ class HistoryEntryWriter:
                 error.status,
                 is_permanent_write_error(error),
                 is_too_large_error(error),
-                is_metadata_dropped=METADATA_DROPPED in str(error),
+                is_metadata_dropped=is_metadata_dropped_error(error),
             )
         self._changes_counter.labels("false" if entry.lost else "true").inc()
         return None

@@ -8,10 +8,14 @@ from datetime import datetime, timedelta
 from typing import Final
 
 from countersign.api.history import get_history_namespace
-from countersign.api.retention import HISTORY_WRITABLE
+from countersign.api.retention import HISTORY_WRITABLE, REASON_METADATA_DROPPED
 from countersign.decision.snapshot import Snapshot
-from countersign.features.undo.history.storage import is_permanent_write_error, probe_history_store
-from countersign.kube.api import Api, Clock
+from countersign.features.undo.history.storage import (
+    is_metadata_dropped_error,
+    is_permanent_write_error,
+    probe_history_store,
+)
+from countersign.kube.api import Api, ApiError, Clock
 from countersign.operator.reports import Condition, StatusReport
 from countersign.operator.status import StatusWriter
 
@@ -46,7 +50,7 @@ class HistoryHealthReconciler:
         self._get_webhook_error = get_webhook_error
         self._enabled = enabled
         self._probed_at: datetime | None = None
-        self._fault = ""
+        self._error: ApiError | None = None
         self._failing_since: datetime | None = None
         self.failed_at: datetime | None = None
         """When a probe by this process last failed."""
@@ -60,34 +64,31 @@ class HistoryHealthReconciler:
         if self._enabled and not (
             self._probed_at and self._probed_at <= now < self._probed_at + _PROBE_INTERVAL
         ):
-            self._fault = await self._probe_history_store()
+            self._error = await self._probe_history_store()
             self._probed_at = self._clock.now()
-            self.failed_at = self._probed_at if self._fault else self.failed_at
-        return self._fault
+            self.failed_at = self._probed_at if self._error else self.failed_at
+        return str(self._error) if self._error else ""
 
-    async def _probe_history_store(self) -> str:
+    async def _probe_history_store(self) -> ApiError | None:
         now = self._clock.now()
         error = await probe_history_store(self._api, self._store, now, timeout=_PROBE_TIMEOUT)
-        # A rollback takes this permission from the operator while it still runs. That says nothing
-        # about the webhook's writes, and an operator without this probe would never clear the
-        # warning. A full quota has the reason Forbidden too, so only the message tells them apart.
-        if error is None or 'cannot create resource "secrets"' in str(error):
+        if error is None:
             self._failing_since = None
-            return ""
+            return None
         self._failing_since = self._failing_since or now
         # A busy API server only delays an approved deletion until its objects are recorded.
         is_busy = error.is_transient and not is_permanent_write_error(error)
         if is_busy and now < self._failing_since + _BUSY_TOLERATED:
-            return ""
-        return str(error)
+            return None
+        return error
 
     async def reconcile(self, snapshot: Snapshot) -> datetime | None:
         """Report whether the history is writable, and return when to probe next.
 
         Raises ApiError.
         """
-        fault = await self.get_write_error()
-        condition = self._build_history_writable_condition(fault)
+        await self.get_write_error()
+        condition = self._build_history_writable_condition()
         self._gauge(condition.holds is False)
         if snapshot.default_environment is not None:
             await self._statuses.write_status(
@@ -97,7 +98,7 @@ class HistoryHealthReconciler:
             )
         return self._probed_at + _PROBE_INTERVAL if self._probed_at else None
 
-    def _build_history_writable_condition(self, write_error: str) -> Condition:
+    def _build_history_writable_condition(self) -> Condition:
         if not self._enabled:
             return Condition(
                 HISTORY_WRITABLE,
@@ -106,13 +107,15 @@ class HistoryHealthReconciler:
                 "The history is disabled (the chart's value history.enabled). "
                 "Changes are not recorded for undo until you set it to true.",
             )
-        if write_error:
+        if self._error:
             message = (
                 "The history cannot be written, so changes that are made now cannot be undone. "
                 "Remove the cause, such as a quota or a policy. "
-                f"A test write to the namespace {self._store} failed: {write_error}"
+                f"A test write to the namespace {self._store} failed: {self._error}"
             )
-            return Condition(HISTORY_WRITABLE, holds=False, reason="TrialFailed", message=message)
+            is_dropped = is_metadata_dropped_error(self._error)
+            reason = REASON_METADATA_DROPPED if is_dropped else "TrialFailed"
+            return Condition(HISTORY_WRITABLE, holds=False, reason=reason, message=message)
         if error := self._get_webhook_error():
             message = (
                 f"Changes may not be recorded, and then cannot be undone. Remove the cause: {error}"

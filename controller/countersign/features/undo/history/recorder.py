@@ -9,7 +9,7 @@ from dataclasses import replace
 from typing import Final, TypeGuard
 
 from countersign.api.history import get_history_namespace
-from countersign.api.names import API_VERSION, LABEL_ASIDE
+from countersign.api.names import API_VERSION
 from countersign.api.outcomes import Outcome
 from countersign.api.protected_kinds import NAMESPACES, PVCS
 from countersign.api.retention import HISTORY_WRITABLE, NEVER_PROMISED
@@ -26,7 +26,6 @@ from countersign.decision.request import Operation, Request
 from countersign.decision.response import AdmissionAnswer, Reason
 from countersign.decision.snapshot import Snapshot
 from countersign.decision.undo_window import has_cascading_deletions
-from countersign.features.undo.history.bodies import pack_body
 from countersign.features.undo.history.copy_rule import CopyRule
 from countersign.features.undo.history.crd_objects import CrdObjectCopier
 from countersign.features.undo.history.creations import CreationLookup
@@ -35,13 +34,12 @@ from countersign.features.undo.history.destruction import (
     gains_owner,
     locate_object,
 )
-from countersign.features.undo.history.drafts import TOO_LARGE, Draft, draft_entry, is_recordable
+from countersign.features.undo.history.drafts import Draft, draft_entry, is_recordable
 from countersign.features.undo.history.entry_writer import HistoryEntryWriter
 from countersign.features.undo.history.routing import may_be_left_to_decision
 from countersign.features.undo.history.storage import probe_history_store
 from countersign.kube.api import Api, ApiError, Clock
 from countersign.kube.document import JsonObject, get_mapping, get_string, get_string_map
-from countersign.kube.errors import CannotDecideError
 from countersign.webhook.allows import BY_APPROVAL
 from countersign.webhook.dependencies import StoreUnwritableError
 
@@ -240,8 +238,7 @@ class HistoryRecorder:
     ) -> str:
         """Write the history entry, if the history keeps such a change.
 
-        A deletion, and a write that puts an object aside, wait until their entry is stored. Any
-        other entry is written in the background.
+        A deletion waits until its entry is stored. Any other entry is written in the background.
 
         Return why the change was not recorded if the requester should be warned, or else "". Raises
         CannotDecideError.
@@ -250,29 +247,19 @@ class HistoryRecorder:
         if not await self._is_object_recorded(request, snapshot):
             return ""
         is_controller = request.user.username in BUILTIN_CONTROLLERS
-        is_aside = _is_put_aside(request, snapshot)
-        has_period = _has_retention_period(request, snapshot)
-        if not (has_period or is_approved or is_controller or is_aside):
+        if not (_has_retention_period(request, snapshot) or is_approved or is_controller):
             return ""
-        # The plugin that sets LABEL_ASIDE replaces the object next, and stops at an error. What it
-        # replaces is the new object of this update, so fail now if that is too large to be copied.
-        is_aside_update = is_aside and request.operation is Operation.UPDATE
-        if is_aside_update and not pack_body({"object": request.object}):
-            raise CannotDecideError(TOO_LARGE)
         draft = self._draft_entry(request, snapshot)
         if draft is None:
             return ""
         draft = await self._complete_draft(request, snapshot, draft, is_approved=is_approved)
 
-        if request.operation is not Operation.DELETE and not is_aside:
+        if request.operation is not Operation.DELETE:
             await self._writer.write_in_background(draft)
             return "" if request.operation is Operation.CREATE else draft.entry.lost
-        lost = await self._write_and_wait(
+        return await self._write_and_wait(
             request, snapshot, draft, reviewers_expect_restore=reviewers_expect_restore
         )
-        if lost and is_aside_update:
-            raise CannotDecideError(lost)
-        return lost
 
     async def _is_object_recorded(self, request: Request, snapshot: Snapshot) -> bool:
         """Whether the history records this request's object.
@@ -309,8 +296,7 @@ class HistoryRecorder:
         if reviewers_expect_restore or (is_cascade and not failure.is_permanent):
             raise StoreUnwritableError(str(failure))
         # An uninstallation removes our permissions first, and then the rest of the chart.
-        is_uninstalling = _is_person_deleting_the_chart(request, snapshot)
-        if is_uninstalling and not _is_put_aside(request, snapshot):
+        if _is_person_deleting_the_chart(request, snapshot):
             return ""
         return failure.description
 
@@ -337,12 +323,6 @@ def _is_requester_recorded(request: Request, snapshot: Snapshot) -> bool:
         each.mode is Mode.ENFORCE and each.protect_from is not ProtectFrom.AGENTS
         for each in find_environments(locate_object(request), snapshot)
     )
-
-
-def _is_put_aside(request: Request, snapshot: Snapshot) -> bool:
-    """Whether a person asks with LABEL_ASIDE that the object be saved before it is replaced."""
-    labels = get_string_map(request.object or request.old_object, "metadata", "labels")
-    return LABEL_ASIDE in labels and isinstance(snapshot.identify(request.user), Human)
 
 
 def _is_person_deleting_the_chart(request: Request, snapshot: Snapshot) -> bool:

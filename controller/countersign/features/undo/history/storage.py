@@ -10,6 +10,7 @@ from datetime import datetime
 from http import HTTPStatus
 from typing import Final
 
+from countersign.api.history import INSIDE_POLICY
 from countersign.api.names import ANNOTATION_ENVIRONMENTS
 from countersign.features.undo.history.entry import (
     BODY_KEY,
@@ -86,6 +87,14 @@ def build_secret_for_entry_body(
 
 def _encode_body_data(key: str, compressed_body: bytes) -> Json:
     return {key: base64.b64encode(compressed_body).decode("ascii")} if compressed_body else {}
+
+
+def is_metadata_dropped_error(error: ApiError) -> bool:
+    """Whether the entry has lost one of our labels or annotations on its way.
+
+    `INSIDE_POLICY` denies our own writes for no other reason (policies/self_protection/undo_data.py).
+    """
+    return error.denying_policy == INSIDE_POLICY
 
 
 def is_too_large_error(error: ApiError) -> bool:

@@ -4,8 +4,8 @@ It selects the changes that the API server sends to the history (docs/operations
 
 Ordinary work is allowed while the webhook is down, unless `history.failurePolicy` denies that of
 agents. Objects that are deleted under an approval wait for the webhook, which is the exception to
-invariant 9 of docs/architecture.md. Two other webhook entries fail closed: the one for the update
-with which `undo` saves an object, and the one for discarding retained data.
+invariant 9 of docs/architecture.md. The webhook entry for discarding retained data also
+fails closed.
 """
 
 from collections.abc import Collection, Sequence
@@ -21,7 +21,6 @@ from countersign.api.names import (
     ANNOTATION_ENVIRONMENTS,
     ANNOTATION_UNUSED,
     GROUP,
-    LABEL_ASIDE,
     LABEL_HISTORY,
     LABEL_KEPT,
     LABEL_PROTECTED,
@@ -30,7 +29,7 @@ from countersign.api.protected_kinds import CRDS
 from countersign.api.types import ProtectFrom
 from countersign.decision.snapshot import Snapshot
 from countersign.features.undo.history.always_scope import RecordedNamespaces
-from countersign.features.undo.history.entry import HEADER_KEY, UNDO_FIELD_MANAGER
+from countersign.features.undo.history.entry import HEADER_KEY
 from countersign.features.undo.history.kinds import (
     COPIED_IN_KUBE_SYSTEM,
     RECORDED_CORE_RESOURCES,
@@ -63,11 +62,6 @@ from countersign.policies.webhooks.destructive_requests import MAX_EXPRESSION_LE
 PATH: Final = "/history"
 ALWAYS_PATH: Final = "/deletions"
 ALWAYS_CLUSTER_PATH: Final = "/cluster-deletions"
-"""The path for cluster-scoped objects, which is separate because of rolling upgrades.
-
-Webhook pods of a release that lacks this path may still answer then. At ALWAYS_PATH, they would
-store such copies without the header's key `clusterCopy`.
-"""
 OPERATORS_PATH: Final = "/operator-deletions"
 """The path for the deletions of operator_scope.py, whose headers get the key `besideApproval`."""
 _NAMESPACE_NAME_LABEL: Final = "kubernetes.io/metadata.name"
@@ -148,7 +142,7 @@ def build_history_webhook_configuration(
 ) -> Json:
     """Build the history's webhook configuration.
 
-    It has an owner of its own, so that it is deleted on a rollback to a chart without the history.
+    Its owner is the ClusterRole that lets the operator write it.
     """
     made = build_validating_webhook_configuration(cluster_config, webhooks).body
     return {
@@ -230,7 +224,6 @@ def build_history_webhooks(
                 namespaceSelector=protected_selector,
             )
         )
-    entries += _build_put_aside_webhooks(cluster_config, groups)
     return [
         {**each, "clientConfig": build_client_config(cluster_config, path)}
         for each in (
@@ -242,39 +235,6 @@ def build_history_webhooks(
                 cluster_config, groups, fail_open_deletions, fail_closed=False
             ),
         )
-    ]
-
-
-def _build_put_aside_webhooks(cluster_config: ClusterConfig, groups: Sequence[str]) -> list[Json]:
-    """Build the webhook entries for objects with the label `LABEL_ASIDE`.
-
-    Only the plugin's own update fails closed. A deletion never does, since an agent may have made a
-    controller set the label.
-    """
-    selectors = {
-        "objectSelector": _build_label_selector(LABEL_ASIDE, ["true"]),
-        "namespaceSelector": _build_label_selector(_NAMESPACE_NAME_LABEL, ["kube-system"], "NotIn"),
-    }
-    by_undo = f'request.?options.fieldManager.orValue("") == {quote_string(UNDO_FIELD_MANAGER)}'
-    return [
-        _build_history_webhook(
-            cluster_config,
-            "aside",
-            _build_webhook_rules(RECORDED_CORE_RESOURCES, groups, ["UPDATE"], "Namespaced"),
-            build_is_human_cel(),
-            by_undo,
-            # Gardener does not hibernate a cluster in which a webhook could block the Services in
-            # `default`.
-            failurePolicy="Ignore" if cluster_config.may_hibernate else "Fail",
-            **selectors,
-        ),
-        _build_history_webhook(
-            cluster_config,
-            "aside-deletions",
-            _build_webhook_rules(RECORDED_CORE_RESOURCES, groups, ["DELETE"], "Namespaced"),
-            build_is_human_cel(),
-            **selectors,
-        ),
     ]
 
 

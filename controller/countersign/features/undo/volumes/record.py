@@ -1,9 +1,8 @@
 """The stored format of a deletion record, with its parser.
 
 The operator writes it, and `undo` and `discard` annotate it. Both read it with the parser here, so
-this module must import nothing that slows the plugin's start. A record outlasts an upgrade or a
-rollback, and the plugin may be of another release than the operator. So every release must read the
-same format (docs/reference/retained-volumes.md).
+this module must import nothing that slows the plugin's start. Every later version must read this
+format (docs/reference/retained-volumes.md).
 """
 
 import base64
@@ -332,9 +331,4 @@ def render_deletion_record(record: DeletionRecord) -> Json:
         }
         if not record.scope.promised:
             stored["history"]["promised"] = False
-        # Only a plugin that does not know the key `history` shows this field. It restores nothing
-        # but the copies in the record.
-        stored["notCopied"] = [
-            "everything but claims: a newer kubectl countersign brings the rest back"
-        ]
     return stored

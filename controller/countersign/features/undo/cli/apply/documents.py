@@ -112,7 +112,7 @@ def hand_over(step: UndoStep, live: Json) -> None:
     others = [manager for (name, *_), manager in by_key.items() if name != UNDO_FIELD_MANAGER]
     # The API server ignores an empty list here. A list of one empty item clears the managers.
     metadata["managedFields"] = others or [{}]
-    metadata.get("labels", {}).pop(LABEL_ASIDE, None)  # Only older plugins set this label.
+    metadata.get("labels", {}).pop(LABEL_ASIDE, None)
     original = get_string_map(step.wanted, "metadata", "annotations")
     for key in _list_temporary_annotations(step):
         metadata.get("annotations", {}).pop(key, None)

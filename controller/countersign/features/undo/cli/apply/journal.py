@@ -24,7 +24,6 @@ from countersign.features.undo.history.bodies import build_history_entry_body
 from countersign.features.undo.history.entry import (
     CREATE,
     LABEL_FINISHED,
-    LABEL_OWN,
     LABEL_RUN,
     MAX_BODY_BYTES,
     UPDATE,
@@ -227,7 +226,6 @@ class UndoJournal:
         environments = max((stored.environments for stored in undone if stored), default="")
         config_map = build_entry_config_map(entry, compressed_body, environments, {})
         config_map["metadata"]["labels"][LABEL_RUN] = self.name
-        config_map["metadata"]["labels"][LABEL_OWN] = "true"
         return config_map
 
     def _build_entry_secret(

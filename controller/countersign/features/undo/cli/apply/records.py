@@ -82,22 +82,13 @@ def revoke_approvals(context: Context, records: Sequence[DeletionRecord]) -> Non
     for record in records:
         if not record.is_revoked:
             annotate_record(context.cluster, record, {ANNOTATION_REVOKED: render_time(context.now)})
-    if records and not context.reader.store.is_installed:
-        context.terminal.print_line(
-            "Warning: this cluster's operator is too old "
-            "to revoke the approval of the deletion. "
-            "Until it expires, the requester may be able to use it again. "
-            "Ask a cluster administrator to upgrade Countersign."
-        )
-        return
     paths = [f"{API_ROOT}/changerequests/{record.name}" for record in records]
     try:
         wait_until(
             context.terminal,
             lambda: all(_is_revoked(context.cluster, path) for path in paths),
             "the operator has revoked the approvals of the deletion",
-            "Check that Countersign's operator is running and is not older than this plugin. "
-            "Then run the same command again.",
+            "Check that Countersign's operator is running. Then run the same command again.",
         )
     except KubectlError as error:
         if not error.is_forbidden:

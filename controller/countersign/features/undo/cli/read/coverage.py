@@ -38,10 +38,7 @@ def read_coverage(context: Context) -> Coverage:
     if not store.namespace:
         return Coverage()
     config_map = get_object_or_empty(context.cluster, f"{store.root}/configmaps/{COVERAGE}")
-    coverage = parse_coverage(config_map, context.now)
-    if not store.keeps_coverage:  # An older release is installed, which does not update it.
-        coverage.note_rollback()
-    return coverage
+    return parse_coverage(config_map, context.now)
 
 
 def is_in_namespace(gap: Gap, namespace: str) -> bool:

@@ -3,16 +3,15 @@
 from typing import Final, NamedTuple
 
 from countersign.api.history import NAME, get_history_namespace
-from countersign.api.names import ANNOTATION_COVERAGE, ANNOTATION_EXEMPT_FINALIZERS, LABEL_HISTORY
+from countersign.api.names import ANNOTATION_EXEMPT_FINALIZERS, LABEL_HISTORY
 from countersign.cli.cluster.kubectl import KubectlClient
 from countersign.features.undo.cli.read.live import get_object_or_empty
 from countersign.kube.document import get_string
 from countersign.kube.owner import get_operator_namespace
 
 NO_HISTORY: Final = (
-    "This cluster has no change history: "
-    "Countersign is not installed, or is older than this plugin. "
-    "Check your context, or ask a cluster administrator to upgrade Countersign. "
+    "This cluster has no change history, because Countersign is not installed. "
+    "Check your context. "
     "If it was uninstalled, install it again in the same namespace: "
     "undo then reaches the remaining copies."
 )
@@ -27,18 +26,14 @@ class HistoryStore(NamedTuple):
 
     own_namespace: str = ""
     """The namespace in which Countersign runs, or "" if the cluster has no history."""
-    is_installed: bool = False
-    """Whether the installed chart has the history. After a rollback, only entries may remain."""
     is_on: bool = False
     """Whether new changes are recorded (the Helm value `history.enabled`)."""
     exempt_finalizers: tuple[str, ...] = ()
     """The Helm value `exemptFinalizers`."""
-    keeps_coverage: bool = False
-    """Whether the installed release keeps evidence of recording (history/coverage.py)."""
 
     @property
     def is_turned_off(self) -> bool:
-        return self.is_installed and not self.is_on
+        return bool(self.own_namespace) and not self.is_on
 
     @property
     def namespace(self) -> str:
@@ -67,8 +62,6 @@ def find_history_store(cluster: KubectlClient) -> HistoryStore:
     exempt = get_string(binding, "metadata", "annotations", ANNOTATION_EXEMPT_FINALIZERS)
     return HistoryStore(
         own_namespace=get_operator_namespace(binding),
-        is_installed=True,
         is_on=get_string(binding, "metadata", "annotations", LABEL_HISTORY) == "on",
         exempt_finalizers=tuple(exempt.split()),
-        keeps_coverage=bool(get_string(binding, "metadata", "annotations", ANNOTATION_COVERAGE)),
     )
