@@ -7,6 +7,7 @@ from datetime import date
 from typing import Final, NamedTuple
 
 from countersign.kube.times import format_stored_time
+from countersign.kube.words import format_count
 
 HISTORY_WRITABLE: Final = "HistoryWritable"
 """The type of the condition that says whether the history can be written.
@@ -49,7 +50,7 @@ class Retention(NamedTuple):
     @property
     def volume_count_and_size(self) -> str:
         """Such as `2 volumes, 100 GiB`; "" for none."""
-        count = f"{self.volume_count} volume{'' if self.volume_count == 1 else 's'}"
+        count = format_count(self.volume_count, "volume")
         return f"{count}, {self.volume_size}" if self.volume_count else ""
 
     @property

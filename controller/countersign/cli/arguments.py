@@ -18,10 +18,11 @@ from typing import Final, NoReturn
 from countersign.cli.cluster.kubectl import Kubectl, KubectlError
 from countersign.cli.cluster.transient_errors import RETRY_PAUSES
 from countersign.cli.console.program_name import get_program_name
-from countersign.cli.console.terminal import Terminal, style_yellow
+from countersign.cli.console.terminal import Terminal
 from countersign.kube.clock import SystemClock
 from countersign.kube.document import get_string
 from countersign.kube.durations import parse_duration
+from countersign.presentation.text import Caution
 
 _NARROWEST: Final = 40
 _KUBECTL_FLAGS: Final = (
@@ -74,7 +75,7 @@ class _StoreLast(argparse.Action):
 @cache  # Warn only once, although some commands read their options several times.
 def _warn_of_repeated_option(flag: str) -> None:
     warning = f"Warning: {flag} was given more than once, and only the last one counts."
-    Terminal(sys.stderr).print_line(style_yellow(warning))
+    Terminal(sys.stderr).print_line(Caution(warning))
 
 
 def get_parser_of_command(

@@ -27,7 +27,7 @@ class EmptyLogError(NoRecordError):
 
 
 class MixedFormatsError(CountersignError):
-    """A part of the input has another format than its start, and so cannot be read."""
+    """A gzip file follows plain text in the input, and so cannot be read."""
 
 
 class ExtractedRecord(NamedTuple):
@@ -65,11 +65,8 @@ _CSV_CELL: Final = re.compile(r'\{""(?>[^"]++|"")*+')
 _HASH_FIELD: Final = ',"hash":"'
 _HASH_SUFFIX_LENGTH: Final = len(_HASH_FIELD) + 64 + len('"}')
 
-_BINARY_TEXT: Final = re.compile(r"[\x00-\x08\x0e-\x1a\x1c-\x1f]|[^\x00-\x7f]{100}")
-"""Finds compressed data, or text in another encoding, after it was decoded as UTF-8 or UTF-16."""
-
-_PART_OF_RECORD: Final = re.compile(r'(?:\bhash\W{1,12}|\A")[0-9a-f]{64}')
-"""Finds a record's hash in one line of an indented document, or as a JSON string of its own."""
+_GZIP_START: Final = b"\x1f\x8b\x08".decode(errors="replace")
+"""How a gzip file begins in plain text, as after `cat decisions.log*`. JSON would escape this."""
 
 _COLLECTOR_FIELDS: Final = frozenset(
     [
@@ -140,19 +137,19 @@ def extract_records(
     Other text is ignored, because `kubectl logs` mixes in what the processes write to stderr.
     `should_skip_line` is asked only about lines that are exactly as the webhook wrote them.
 
-    Raises NoRecordError at the end if there was no record, and MixedFormatsError if only some of
-    them could be read.
+    Raises NoRecordError at the end if there was no record, and MixedFormatsError if a part of
+    the log is still compressed.
     """
     start = ""
     any_record = False
-    has_other_format = False
+    has_gzip = False
     for entry in log_entries:
         if should_skip_line and _is_raw_webhook_log_line(entry) and should_skip_line(entry):
             any_record = True
             continue
-        records = extract_records_from_collector_entry(entry)
-        has_other_format |= _has_other_format(entry, has_records=bool(records))
-        for found in records:
+        if _GZIP_START in entry and not _STDERR_PREFIX.search(entry):
+            has_gzip = True
+        for found in extract_records_from_collector_entry(entry):
             any_record |= bool(found.members)
             yield found
         if not any_record and len(start) < _SAMPLE_CHARS:
@@ -161,20 +158,10 @@ def extract_records(
         raise EmptyLogError("It is empty.")
     if not any_record:
         raise NoRecordError(f"{_guess_input_format(start)}.")
-    if has_other_format:
+    if has_gzip:
         raise MixedFormatsError(
-            "A part of it has another format, compression or encoding than its start. If you joined several files, pass each as an argument instead."
+            "Only a part of it is compressed. If you joined several files, pass each as an argument instead."
         )
-
-
-def _has_other_format(log_entry: str, *, has_records: bool) -> bool:
-    """Whether an entry has records that we cannot extract, because of how it was decoded or split."""
-    before_quotes = log_entry.partition('"')[0]  # In quotes, an agent can write anything.
-    is_binary = _BINARY_TEXT.search(before_quotes)
-    is_part = (
-        not has_records and not log_entry.startswith("{") and _PART_OF_RECORD.search(log_entry)
-    )
-    return bool(is_binary or is_part) and not _STDERR_PREFIX.search(log_entry)
 
 
 def _is_raw_webhook_log_line(log_entry: str) -> bool:

@@ -1,23 +1,13 @@
 """Reads log files as people save them: compressed, in UTF-16, or as one large JSON document."""
 
 import contextlib
-import gzip
 import io
 import json
 import re
-from collections.abc import Callable, Iterator
-from importlib import import_module
-from typing import Any, Final
+from collections.abc import Iterator
+from typing import Final, cast
 
-from countersign.kube.errors import CountersignError
-
-_GZIP_MAGIC: Final = b"\x1f\x8b"
-_DECOMPRESSORS: Final = {
-    b"BZh": ("bz2", "BZ2Decompressor"),
-    b"\xfd7zXZ\x00": ("lzma", "LZMADecompressor"),
-    b"\x28\xb5\x2f\xfd": ("compression.zstd", "ZstdDecompressor"),
-}
-"""The first bytes of other compressed files, and the module and class that read them."""
+from countersign.kube.encodings import open_as_text
 
 _CHUNK_CHARS: Final = 1 << 21
 """The number of characters to read at a time from a JSON document. No record is longer."""
@@ -54,66 +44,12 @@ class EndlessLineError(Exception):
     """The input goes on for `_MAX_LINE_CHARS` without the end of a line or of a JSON value."""
 
 
-class _DecompressedStream(io.RawIOBase):
-    """Reads one compressed file, or several in a row, and fails if other data follows them.
+def open_log_as_text(stream: io.BufferedReader) -> io.TextIOWrapper:
+    """Opens a log as text, and decompresses it if necessary."""
+    from xopen import xopen  # noqa: PLC0415  # Imported lazily for a fast start
 
-    `bz2.open` and its siblings would drop such data in silence.
-    """
-
-    def __init__(self, stream: io.BufferedReader, new_decompressor: Callable[[], Any]) -> None:
-        self._stream = stream
-        self._new_decompressor = new_decompressor
-        self._decompressor = new_decompressor()
-
-    def readable(self) -> bool:
-        return True
-
-    def readinto(self, buffer: Any) -> int:
-        output = b""
-        while not output:
-            data = b""
-            if self._decompressor.eof:
-                data = self._decompressor.unused_data or self._stream.read1()
-                if not data:
-                    return 0
-                self._decompressor = self._new_decompressor()
-            elif self._decompressor.needs_input:
-                data = self._stream.read1()
-                if not data:
-                    raise EOFError("the compressed data ends too early")
-            output = self._decompressor.decompress(data, len(buffer))
-        buffer[: len(output)] = output
-        return len(output)
-
-
-def open_log_as_text(stream: io.BufferedReader, name: str) -> io.TextIOWrapper:
-    """Opens a log as text, and decompresses it if necessary.
-
-    Raises CountersignError for a compression that this Python cannot read.
-    """
-    start = stream.peek(6)[:6]
-    if start.startswith(_GZIP_MAGIC):
-        return open_log_as_text(io.BufferedReader(gzip.open(stream)), name)
-    for magic, (module, class_name) in _DECOMPRESSORS.items():
-        if start.startswith(magic):
-            try:
-                decompressor = getattr(import_module(module), class_name)
-            except ModuleNotFoundError:
-                raise CountersignError(
-                    f"{name} is compressed with zstd, which needs Python 3.14. Run zstd -d first."
-                ) from None
-            decompressed = _DecompressedStream(stream, decompressor)
-            return open_log_as_text(io.BufferedReader(decompressed), name)
-    return io.TextIOWrapper(stream, _detect_encoding(start), "replace")
-
-
-def _detect_encoding(first_bytes: bytes) -> str:
-    """PowerShell saves text as UTF-16, or as UTF-8 with a byte-order mark."""
-    if first_bytes.startswith((b"\xff\xfe", b"\xfe\xff")):
-        return "utf-16"
-    if b"\0" in first_bytes[:2]:
-        return "utf-16-be" if first_bytes.startswith(b"\0") else "utf-16-le"
-    return "utf-8-sig"
+    decompressed = xopen(stream, "rb", threads=0)  # With threads, it would start other programs.
+    return open_as_text(cast("io.BufferedReader", decompressed))  # Each of its types has `peek`.
 
 
 def read_log_entries(text: io.TextIOWrapper) -> Iterator[str]:

@@ -13,5 +13,5 @@ object go when the chart is uninstalled.
 and a Python function, so that the API server and the webhook evaluate the same condition.
 
 `times.py`, `durations.py` and `words.py` parse and format times, durations and lists of names.
-`syntax.py` says which texts are valid names.
+`syntax.py` says which texts are valid names, and `encodings.py` turns files into text.
 """

@@ -7,6 +7,7 @@ from typing import Final
 
 from countersign.api.views import read_reviewer
 from countersign.kube.document import JsonObject
+from countersign.kube.words import format_count
 from countersign.presentation.request_view import RequestView
 
 TRUNCATION_PATTERN: Final = re.compile(r" \(cut, [0-9a-f]{8}\)$|^and \d+ more lines$")
@@ -46,10 +47,6 @@ def find_reviewer(username: str, reviewers: Sequence[JsonObject]) -> JsonObject:
     return next((each for each in reviewers if username in read_reviewer(each).usernames), {})
 
 
-def join_truncated(names: Sequence[str], most: int = 20, separator: str = ", ") -> str:
-    return separator.join([*names[:most], *(["and more"] if len(names) > most else [])])
-
-
 def format_data_loss_counts(losses: Mapping[str, int]) -> str:
     """Formats the counts of `spec.losses`, such as "2 volumes, 1 load balancer".
 
@@ -57,9 +54,7 @@ def format_data_loss_counts(losses: Mapping[str, int]) -> str:
     """
     words = (("volumes", "volume"), ("loadBalancers", "load balancer"))
     return ", ".join(
-        f"{losses[field]} {word}{'' if losses[field] == 1 else 's'}"
-        for field, word in words
-        if losses.get(field)
+        format_count(losses[field], word) for field, word in words if losses.get(field)
     )
 
 

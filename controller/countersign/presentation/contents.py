@@ -7,10 +7,10 @@ from typing import Final, NamedTuple
 from countersign.api.quantity import parse_quantity_bytes
 from countersign.api.sentences import names_lost_pod
 from countersign.api.status_types import Loss, LossKind
+from countersign.kube.words import format_count
 from countersign.presentation.change_requests import format_time_ago
 from countersign.presentation.recoverability import are_secrets_restorable, format_size
 from countersign.presentation.request_view import ContentsView, RequestView, TargetView
-from countersign.presentation.text import format_count
 from countersign.presentation.titles import KIND_NAMES, format_kind
 
 _KINDS: Final = {kind.partition(".")[0]: name for kind, name in KIND_NAMES.items()}

@@ -7,15 +7,10 @@ from datetime import datetime
 from countersign.api.outcomes import TOO_FEW_REVIEWERS
 from countersign.api.shortfalls import describe_restriction, describe_shortfalls
 from countersign.api.status_types import Cause
-from countersign.presentation.change_requests import format_short_duration, join_truncated
+from countersign.kube.words import format_count, format_truncated_list
+from countersign.presentation.change_requests import format_short_duration
 from countersign.presentation.request_view import RequestView
-from countersign.presentation.text import (
-    Code,
-    Fact,
-    drop_empty_facts,
-    format_count,
-    make_titled_fact,
-)
+from countersign.presentation.text import Code, Fact, drop_empty_facts, make_titled_fact
 from countersign.presentation.warnings import describe_label_change
 
 
@@ -96,7 +91,7 @@ def list_request_details(
         repeat = f"{change_request.round}: an earlier request for this change has ended"
     can_approve = ""
     if change_request.is_pending:
-        can_approve = join_truncated(change_request.remaining_reviewers)
+        can_approve = format_truncated_list(change_request.remaining_reviewers)
     return drop_empty_facts(
         _describe_labels("Labels", review.labels),
         _describe_labels("Namespace labels", review.namespace_labels),

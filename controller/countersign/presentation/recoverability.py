@@ -13,8 +13,8 @@ from countersign.api.retention import Retention
 from countersign.api.status_types import LossKind
 from countersign.kube.durations import parse_duration
 from countersign.kube.times import format_day
+from countersign.kube.words import format_count
 from countersign.presentation.request_view import RequestView, TargetView
-from countersign.presentation.text import format_count
 from countersign.presentation.titles import format_kind
 
 _PREDICTABLE_GROUPS: Final = frozenset(

@@ -14,6 +14,12 @@ class Alert(str):
     __slots__ = ()
 
 
+class Caution(str):
+    """A warning in yellow, which only the terminal shows."""
+
+    __slots__ = ()
+
+
 class Success(str):
     __slots__ = ()
 
@@ -56,11 +62,6 @@ def drop_empty_facts(*facts: Fact) -> list[Fact]:
 def make_titled_fact(title: str, *texts: str) -> Fact:
     """One line for each text that is not empty."""
     return Fact(title, [(text,) for text in texts if text])
-
-
-def format_count(count: int, noun: str) -> str:
-    plural = f"{noun}es" if noun.endswith("s") else f"{noun}s"
-    return f"{count:,} {noun if count == 1 else plural}"
 
 
 def truncate(text: str, max_length: int) -> str:

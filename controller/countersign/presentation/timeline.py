@@ -5,10 +5,11 @@ from typing import NamedTuple
 
 from countersign.api.outcomes import Outcome
 from countersign.kube.times import parse_optional_time
+from countersign.kube.words import format_count
 from countersign.presentation.comments import quote_comment
 from countersign.presentation.details import format_status_message, format_time_left
 from countersign.presentation.request_view import RequestView
-from countersign.presentation.text import Line, format_count
+from countersign.presentation.text import Line
 
 
 class TimelineEvent(NamedTuple):

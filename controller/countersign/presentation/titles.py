@@ -3,9 +3,9 @@
 from typing import Final
 
 from countersign.api.names import GROUP
+from countersign.kube.words import format_count
 from countersign.presentation.kinds import RequestKind, find_kind
 from countersign.presentation.request_view import RequestView, TargetView
-from countersign.presentation.text import format_count
 
 _TITLES: Final = {
     RequestKind.DELETE: "Delete {kind}",

@@ -15,7 +15,7 @@ from countersign.cli.arguments import (
 )
 from countersign.cli.cluster.kubectl import KubectlClient, list_objects
 from countersign.cli.console.program_name import get_program_name
-from countersign.cli.console.terminal import Terminal, style_dim, style_yellow
+from countersign.cli.console.terminal import Terminal
 from countersign.cli.registering.apply import (
     add_apply_flags,
     apply_or_print_manifests,
@@ -27,6 +27,7 @@ from countersign.cli.reviewing.request_names import REVIEWERS
 from countersign.kube.clock import SystemClock
 from countersign.kube.document import Json, JsonObject, get_mapping, get_name, get_string
 from countersign.kube.errors import CountersignError
+from countersign.presentation.text import Caution, Muted
 
 if TYPE_CHECKING:
     from countersign.cli.registering.public_keys import FoundKey, KeyExpiry
@@ -203,7 +204,7 @@ def build_reviewer_manifests(
     _check_reviewer_is_same_person(name, existing_reviewer)
     if not existing_reviewer and not casefold_username(name).startswith(short):
         terminal.print_line(
-            style_dim(
+            Muted(
                 f"The Reviewer object will be named {short}. To choose another name, run: {get_program_name()} add reviewer NAME --username {name}"
             )
         )
@@ -264,7 +265,7 @@ def replace_reviewer_keys(
     remaining, removed = partition_registered_keys(read_reviewer(existing_reviewer).keys, found)
     for key in removed:
         terminal.print_line(
-            style_yellow("Removes: "), f"{compute_key_fingerprint(key)} {get_string(key, 'name')}"
+            Caution("Removes: "), f"{compute_key_fingerprint(key)} {get_string(key, 'name')}"
         )
     if removed:
         terminal.print_lines(
@@ -304,9 +305,9 @@ def _load_public_keys(key_source: str, terminal: Terminal) -> Sequence[FoundKey]
 
     found = load_public_keys(key_source)
     for sentence in found.errors:
-        terminal.print_line(style_yellow("Skipped: "), sentence)
+        terminal.print_line(Caution("Skipped: "), sentence)
     for comment, key in found.keys:
-        terminal.print_line(style_dim(f"{key.fingerprint} {comment or key.type}"))
+        terminal.print_line(Muted(f"{key.fingerprint} {comment or key.type}"))
     return found.keys
 
 

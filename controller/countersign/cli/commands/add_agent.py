@@ -23,7 +23,7 @@ from countersign.cli.cluster.kubectl import (
 )
 from countersign.cli.console.manifest_lines import format_subjects
 from countersign.cli.console.program_name import get_program_name
-from countersign.cli.console.terminal import Terminal, style_yellow
+from countersign.cli.console.terminal import Terminal
 from countersign.cli.registering.agent_setup import (
     AGENT_ROLE,
     AGENTS_NAMESPACE,
@@ -58,6 +58,7 @@ from countersign.cli.reviewing.request_names import REVIEWERS
 from countersign.decision.identify import is_glob, matches_username_pattern
 from countersign.kube.document import JsonObject, get_string
 from countersign.kube.errors import CountersignError
+from countersign.presentation.text import Caution
 
 _EXAMPLES: Final = """\
   {program} add agent kiro -n payments                   create a ServiceAccount, an AgentIdentity and permissions in one namespace
@@ -300,7 +301,7 @@ def _register_existing_identity(
 
 def _print_notes(lines: Iterable[str]) -> None:
     for line in lines:
-        Terminal(sys.stderr).print_line(style_yellow(line))
+        Terminal(sys.stderr).print_line(Caution(line))
 
 
 def _register_new_accounts(options: argparse.Namespace, documents: Sequence[JsonObject]) -> int:
@@ -356,7 +357,7 @@ def _is_limited(cluster: KubectlClient, agent: str) -> bool:
 def _warn_of_gitops_account(account: str) -> None:
     if tool := identify_gitops_tool(account):
         Terminal(sys.stderr).print_line(
-            style_yellow(
+            Caution(
                 f"Warning: {account} belongs to {tool}, which acts for everybody. If it is an agent, Countersign also denies some of people's syncs and changes, "
                 f"and nobody can approve those. To require approval for what {tool} deletes, set protectFrom: Everyone instead: {MANUAL}installation/flux-or-argo-cd.md#agents-with-an-argo-cd-token"
             )

@@ -19,7 +19,7 @@ from countersign.cli.cluster.kubectl import (
 )
 from countersign.cli.console.layout import print_table, print_text, print_truncated
 from countersign.cli.console.open_access import print_open_access
-from countersign.cli.console.terminal import Terminal, style_yellow, write_utf8_output
+from countersign.cli.console.terminal import Terminal, write_utf8_output
 from countersign.cli.reviewing.request_names import (
     CHANGE_REQUESTS,
     fetch_open_requests,
@@ -43,7 +43,7 @@ from countersign.presentation.facts import (
 from countersign.presentation.request_view import RequestView, parse_change_request_view
 from countersign.presentation.severity import is_low_risk, sort_by_severity
 from countersign.presentation.summary import format_effect_for_table_cell, list_warning_headlines
-from countersign.presentation.text import Line, Muted, Strong, truncate
+from countersign.presentation.text import Caution, Line, Muted, Strong, truncate
 
 _GET_PENDING: Final = ("get", CHANGE_REQUESTS, "--field-selector=status.outcome=Pending")
 _TEAMS: Final = "Missing teams"
@@ -136,7 +136,7 @@ def _poll_open_requests(cluster: KubectlClient, terminal: Terminal) -> Sequence[
                 raise
             if last_error != str(error):
                 last_error = str(error)
-                terminal.print_lines(style_yellow(f"\nRetrying: {last_error}"))
+                terminal.print_lines(Caution(f"\nRetrying: {last_error}"))
 
 
 def _find_current_user_reviewer_name(cluster: KubectlClient) -> str:
@@ -233,7 +233,9 @@ def _print_request_table(
     columns = [name for name in _COLUMNS if name == REASON or any(row[name] for row in rows)]
     table = [[row[name] or _NONE for name in columns] for row in rows]
     column_titles = [name.upper() for name in columns]
-    was_printed = print_table(terminal, column_titles, table, columns.index(REASON))
+    was_printed = print_table(
+        terminal, column_titles, table, truncatable_column=columns.index(REASON), gap=2
+    )
     if not was_printed:
         for request, row in zip(requests, rows, strict=True):
             _print_request_in_three_lines(request, row, terminal, now)

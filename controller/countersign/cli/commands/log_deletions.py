@@ -10,7 +10,6 @@ from countersign.api.types import Target
 from countersign.cli.commands.log_filters import add_filter_arguments, parse_arguments_and_filter
 from countersign.cli.commands.log_input import (
     build_log_parser,
-    pluralize,
     report_unusable_log,
     wants_stored_log,
 )
@@ -19,6 +18,7 @@ from countersign.cli.commands.log_verify import (
     check_log,
     print_verification,
 )
+from countersign.cli.console.layout import print_table
 from countersign.cli.console.program_name import get_program_name
 from countersign.cli.console.terminal import Terminal
 from countersign.decision.identify import SERVICE_ACCOUNT_PREFIX
@@ -34,6 +34,7 @@ from countersign.decision_log.proofs.audit import VoteAudit
 from countersign.decision_log.reader import format_record_time
 from countersign.kube.document import JsonObject, render_canonical_json
 from countersign.kube.errors import CountersignError
+from countersign.kube.words import format_count
 from countersign.presentation.request_view import TargetView
 from countersign.presentation.titles import format_kind
 
@@ -126,7 +127,7 @@ def _print_table(deletions: Sequence[AllowedRequest], audit: VoteAudit) -> None:
         for deletion in deletions
     ]
     terminal = Terminal()
-    terminal.print_table(("TIME", "AGENT", "DELETED", "APPROVAL"), rows)
+    print_table(terminal, ("TIME", "AGENT", "DELETED", "APPROVAL"), rows)
     terminal.print_line()
 
 
@@ -163,7 +164,7 @@ def _count_deletions(deletions: Sequence[AllowedRequest], audit: VoteAudit) -> s
     unproven = len(deletions) - signed - unapproved
     verb = "was" if len(deletions) == 1 else "were"
     return (
-        f"{pluralize(len(deletions), 'deletion')} {verb} allowed: "
+        f"{format_count(len(deletions), 'deletion')} {verb} allowed: "
         f"{signed} signed, {unproven} unproven, {unapproved} without approval"
     )
 
@@ -207,7 +208,7 @@ def _describe_stored_total(
     yield _describe_total(counted, audit, complete, chosen)
     if older := len(deletions) - len(counted):
         yield (
-            f"Warning: the total leaves out {pluralize(older, 'older row')}. The stored log is not complete "
+            f"Warning: the total leaves out {format_count(older, 'older row')}. The stored log is not complete "
             "for that time, and keeps approved deletions longer than those without approval."
         )
 
@@ -215,7 +216,7 @@ def _describe_stored_total(
 def _describe_omissions(collector: DeletionCollector) -> Iterator[str]:
     if repeated := collector.count_repeated_deletions():
         yield (
-            f"Not listed: {pluralize(repeated, 'deletion')} of an object that was already terminating. "
+            f"Not listed: {format_count(repeated, 'deletion')} of an object that was already terminating. "
             "Such a request can still change what is deleted with the object."
         )
     yield f"This lists only protected kinds. Others, such as ConfigMaps, are recorded only if the history is on: {get_program_name()} changes"

@@ -7,7 +7,6 @@ import time
 from collections.abc import Callable, Generator, Iterable, Iterator, Sequence
 from contextlib import closing
 from io import BufferedReader
-from pathlib import Path
 from typing import BinaryIO, Final
 
 from countersign.cli.arguments import build_command_parser
@@ -20,6 +19,7 @@ from countersign.decision_log.collector_formats import (
 )
 from countersign.decision_log.files import EndlessLineError, open_log_as_text, read_log_entries
 from countersign.kube.errors import CountersignError
+from countersign.kube.words import format_count
 
 _PROGRESS_DELAY_SECONDS: Final = 2.0
 """Progress is shown once reading has taken this many seconds."""
@@ -80,7 +80,9 @@ def read_log[T](
             "No log was given. Specify a file, or pipe the log into this command. For the log that the cluster has stored, use `log verify --stored`, or pipe in `log show --stored -o json`."
         )
     try:
-        stream = os.fdopen(sys.stdin.fileno(), "rb") if file == "-" else Path(file).open("rb")  # noqa: SIM115  # The `with` statement below closes this file
+        # xopen would trust the extension of a file's name, which stays when a browser unpacks it.
+        descriptor = sys.stdin.fileno() if file == "-" else os.open(file, os.O_RDONLY)
+        stream = os.fdopen(descriptor, "rb")
     except OSError as error:
         raise CountersignError(
             f"{file} cannot be read: {error.strerror}. Check the path and its permissions."
@@ -100,10 +102,8 @@ def read_log[T](
 def _read_entries(stream: BufferedReader, file: str) -> Generator[str]:
     """Raises CountersignError."""
     try:
-        with open_log_as_text(stream, file) as text:
+        with open_log_as_text(stream) as text:
             yield from read_log_entries(text)
-    except CountersignError:
-        raise
     except EndlessLineError, MemoryError:
         raise CountersignError(
             f"{file} has a line that is too long to read. Export the log with one record on each line."
@@ -133,7 +133,7 @@ def _show_progress(log_entries: Iterator[str], stream: BinaryIO, began: float) -
 
 def warn_of_unreadable_lines(line_count: int) -> None:
     Terminal(sys.stderr).print_line(
-        f"Skipped {pluralize(line_count, 'line')} that cannot be read. For details, run: {get_program_name()} log verify"
+        f"Skipped {format_count(line_count, 'line')} that cannot be read. For details, run: {get_program_name()} log verify"
     )
 
 
@@ -144,13 +144,6 @@ def report_unusable_log(error: CountersignError, options: argparse.Namespace) ->
             2, f"{error} To read the log that the cluster has stored, add --stored."
         )
     return print_and_return_status(2, str(error))
-
-
-def pluralize(number: int, word: str) -> str:
-    if number == 1:
-        return f"{number} {word}"
-    ending = "es" if word.endswith("s") else "s"
-    return f"{number} {word}{ending}"
 
 
 def print_and_return_status(status: int, message: str) -> int:

@@ -19,7 +19,6 @@ from countersign.cli.arguments import build_kubectl
 from countersign.cli.cluster.kubectl import KubectlClient
 from countersign.cli.commands.log_input import (
     build_log_parser,
-    pluralize,
     print_and_return_status,
     read_log,
     read_logs,
@@ -47,6 +46,7 @@ from countersign.decision_log.witness_formats import extract_witnesses
 from countersign.decision_log.witnesses import Witness, find_witnesses_contradicting_log
 from countersign.kube.clock import SystemClock
 from countersign.kube.errors import CountersignError
+from countersign.kube.words import format_count
 
 _MAX_ERRORS_SHOWN: Final = 20
 _COMPARE_WITH_COPY: Final = "Compare the log with another copy, and report it to your security team if you cannot explain the difference."
@@ -126,7 +126,7 @@ def print_verification(log: CheckedLog, terminal: Terminal) -> int:
     if invalid_proofs:
         return print_and_return_status(
             1,
-            f"Verification failed, because records do not match what reviewers signed: {pluralize(len(invalid_proofs), 'error')}. "
+            f"Verification failed, because records do not match what reviewers signed: {format_count(len(invalid_proofs), 'error')}. "
             "The hashes fit, so the log may have been rewritten. Compare it with another copy, and tell your security team.",
         )
     return 0
@@ -140,12 +140,12 @@ def _check_stored_log(
     result = verify_stored_log(log, witnesses, observe)
     votes = audit_votes(result.votes)
     if result.faults:
-        failure = f"Verification failed, because stored records were changed or deleted: {pluralize(len(result.faults), 'error')}. {_COMPARE_WITH_COPY}"
+        failure = f"Verification failed, because stored records were changed or deleted: {format_count(len(result.faults), 'error')}. {_COMPARE_WITH_COPY}"
         return CheckedLog(votes, errors=result.faults, failure=failure)
     running = list_running_pods(cluster)
     state = [
         # `log.all` is the share of the stored log that gets every record (`Share.ALL`).
-        f"{pluralize(result.records, 'stored record')} of {pluralize(len(log.all.processes), 'process')} verified: no record was changed or deleted.",
+        f"{format_count(result.records, 'stored record')} of {format_count(len(log.all.processes), 'process')} verified: no record was changed or deleted.",
         *describe_completeness(log, running),
         *describe_unstopped_processes(log, running),
     ]
@@ -183,7 +183,7 @@ def _collect_witnesses(entries: Iterable[str]) -> list[Witness]:
     witnesses = list(extract_witnesses(entries, count_unreadable))
     if unreadable:
         Terminal(sys.stderr).print_line(
-            f"Skipped {pluralize(unreadable, 'event')} (from --against) with broken or truncated JSON. To compare the log with all witnesses, export them again."
+            f"Skipped {format_count(unreadable, 'event')} (from --against) with broken or truncated JSON. To compare the log with all witnesses, export them again."
         )
     return witnesses
 
@@ -193,7 +193,7 @@ def _check_log_file(
 ) -> CheckedLog:
     votes = audit_votes(result.votes)
     if errors := [fault for _, fault in sorted(result.faults.items())]:
-        failure = f"Verification failed, because records were changed or are missing: {pluralize(len(errors), 'error')} in {pluralize(result.records, 'record')}. {_COMPARE_WITH_COPY}"
+        failure = f"Verification failed, because records were changed or are missing: {format_count(len(errors), 'error')} in {format_count(result.records, 'record')}. {_COMPARE_WITH_COPY}"
         return CheckedLog(votes, errors=errors, failure=failure)
     if errors := list(
         find_witnesses_contradicting_log(witnesses, result.chains, is_complete_log=is_complete_log)
@@ -206,7 +206,7 @@ def _check_log_file(
 def _describe_intact_file(result: LogVerification, witnesses: Sequence[Witness]) -> Iterator[str]:
     rotated = any(chain.first_seq for chain in result.chains.values())
     yield (
-        f"{pluralize(result.records, 'record')} of {pluralize(len(result.chains), 'process')} verified: no record was changed, and there is no gap"
+        f"{format_count(result.records, 'record')} of {format_count(len(result.chains), 'process')} verified: no record was changed, and there is no gap"
         f"{' since the oldest' if rotated else ''}."
     )
     for name, chain in result.chains.items():
@@ -217,7 +217,7 @@ def _describe_intact_file(result: LogVerification, witnesses: Sequence[Witness])
         )
         yield f"  {name} ends with record {chain.last_seq}{older}."
     if result.repeated:
-        yield f"Not counted: {pluralize(result.repeated, 'repeated record')}. The copies are identical, so this is harmless."
+        yield f"Not counted: {format_count(result.repeated, 'repeated record')}. The copies are identical, so this is harmless."
     if result.added:
         yield f"These fields were added by a log collector, so they cannot be verified: {', '.join(sorted(result.added))}."
     if not witnesses:

@@ -7,6 +7,7 @@ from typing import Final
 
 from countersign.cli.console.terminal import Terminal
 from countersign.decision_log.proofs.audit import VoteAudit, VoteCollector
+from countersign.kube.words import truncate_list
 
 _MAX_UNPROVEN_SHOWN: Final = 20
 """The votes that allowed a deletion do not count towards this limit."""
@@ -52,8 +53,6 @@ def _describe_unproven_votes(audit: VoteAudit) -> Iterator[str]:
         if vote in audit.deleting_votes:
             yield f"  {vote}, which allowed a deletion"
         else:
-            others.append(vote)
-    for vote in others[:_MAX_UNPROVEN_SHOWN]:
-        yield f"  {vote}"
-    if len(others) > _MAX_UNPROVEN_SHOWN:
-        yield f"  and {len(others) - _MAX_UNPROVEN_SHOWN} more"
+            others.append(str(vote))
+    for line in truncate_list(others, _MAX_UNPROVEN_SHOWN):
+        yield f"  {line}"

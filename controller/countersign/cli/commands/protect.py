@@ -21,7 +21,7 @@ from countersign.cli.cluster.kubectl import (
     list_objects,
 )
 from countersign.cli.console.program_name import get_program_name
-from countersign.cli.console.terminal import Terminal, style_yellow
+from countersign.cli.console.terminal import Terminal
 from countersign.cli.registering.apply import (
     add_apply_flags,
     apply_or_print_manifests,
@@ -42,6 +42,7 @@ from countersign.kube.document import Json, JsonObject, get_list, get_mapping, g
 from countersign.kube.errors import CountersignError
 from countersign.kube.words import format_truncated_list
 from countersign.presentation.production import looks_like_production
+from countersign.presentation.text import Caution
 
 _DEFAULT_REQUIRED: Final = 2
 _DEFAULT_OWN_WORK: Final = "24h"
@@ -218,7 +219,7 @@ def _print_notes_on_pipelines(options: argparse.Namespace) -> None:
     if options.exempt and is_dry_run(options):
         notes.append("The cluster was not read, so check that --exempt matches no reviewer.")
     for note in notes:
-        Terminal(sys.stderr).print_line(style_yellow(note))
+        Terminal(sys.stderr).print_line(Caution(note))
 
 
 def _check_users_are_not_agents(cluster: KubectlClient, users: Sequence[str]) -> None:

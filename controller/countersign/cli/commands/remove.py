@@ -17,7 +17,7 @@ from countersign.cli.cluster.kubectl import KubectlClient, list_objects, run_con
 from countersign.cli.commands.add import find_existing_reviewer, is_reviewer_username
 from countersign.cli.console.confirmation import require_confirmation
 from countersign.cli.console.manifest_lines import format_object, format_subjects
-from countersign.cli.console.terminal import Terminal, style_green, style_yellow
+from countersign.cli.console.terminal import Terminal
 from countersign.cli.registering.agent_setup import build_agent_manifests
 from countersign.cli.registering.apply import (
     derive_resource_name,
@@ -30,6 +30,7 @@ from countersign.cli.reviewing.request_names import REVIEWERS
 from countersign.kube.clock import SystemClock
 from countersign.kube.document import JsonObject, get_name, get_namespace, get_string
 from countersign.kube.errors import CountersignError
+from countersign.presentation.text import Caution, Success
 
 if TYPE_CHECKING:
     from countersign.cli.cluster.access import RbacObjects
@@ -147,7 +148,7 @@ def _run_plan(cluster: KubectlClient, plan: RemovalPlan, options: argparse.Names
     for step in plan.steps:
         terminal.print_line(_describe_step(step))
     for warning in plan.warnings:
-        terminal.print_line(style_yellow(warning))
+        terminal.print_line(Caution(warning))
     if options.dry_run:
         return 0
     if not options.yes:
@@ -160,7 +161,7 @@ def _run_plan(cluster: KubectlClient, plan: RemovalPlan, options: argparse.Names
                 f"Stopped at {format_object(step.document)}, after {done} of {len(plan.steps)} steps. The same command continues from there."
             )
             raise
-    terminal.print_line(style_green("Removed."))
+    terminal.print_line(Success("Removed."))
     return 0
 
 

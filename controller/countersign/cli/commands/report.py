@@ -26,9 +26,10 @@ from countersign.cli.commands.log_input import (
     read_log,
     warn_of_unreadable_lines,
 )
+from countersign.cli.console.layout import print_labelled_values, print_table
 from countersign.cli.console.output import add_output_flag, print_document
 from countersign.cli.console.program_name import get_program_name
-from countersign.cli.console.terminal import Terminal, style_dim
+from countersign.cli.console.terminal import Terminal
 from countersign.decision.identify import is_machine_username
 from countersign.decision_log.collector_formats import NoRecordError
 from countersign.decision_log.periods import EARLIEST_TIME
@@ -40,6 +41,7 @@ from countersign.kube.errors import CountersignError
 from countersign.kube.times import format_time
 from countersign.presentation.change_requests import format_data_loss_counts
 from countersign.presentation.request_view import parse_change_request_view
+from countersign.presentation.text import Muted, make_titled_fact
 
 _EXAMPLES: Final = """\
   {program} report --since 24h
@@ -186,37 +188,22 @@ def report_command(arguments: Sequence[str]) -> int:
         print_document([_build_json_row(row) for row in rows], options.output)
         return 0
     if rows:
-        terminal.print_table(_COLUMN_TITLES, [_format_table_cells(row) for row in rows])
-        terminal.print_titled_rows(
-            [("In Audit mode", [_describe_audit_mode_changes(row) for row in rows if row.audit])]
-        )
-        terminal.print_titled_rows(
-            [
-                (
-                    "Denied by an agent rule",
-                    [
-                        f"{row.requester}: {rule} ({count})"
-                        for row in rows
-                        for rule, count in row.rules.items()
-                    ],
-                )
-            ]
-        )
+        print_table(terminal, _COLUMN_TITLES, [_format_table_cells(row) for row in rows])
+        audited = [_describe_audit_mode_changes(row) for row in rows if row.audit]
+        print_labelled_values(terminal, [make_titled_fact("In Audit mode", *audited)])
+        denied = []
+        for row in rows:
+            denied += [f"{row.requester}: {rule} ({count})" for rule, count in row.rules.items()]
+        print_labelled_values(terminal, [make_titled_fact("Denied by an agent rule", *denied)])
         if options.keys:
-            terminal.print_titled_rows(
-                [
-                    (
-                        "No confirmation key",
-                        _find_users_without_confirmation_key(rows, build_kubectl(options)),
-                    )
-                ]
-            )
+            users = _find_users_without_confirmation_key(rows, build_kubectl(options))
+            print_labelled_values(terminal, [make_titled_fact("No confirmation key", *users)])
     else:
         terminal.print_line(
             f"No change was denied or required approval since {format_time(options.since)}."
         )
     for note in notes:
-        terminal.print_line(style_dim(note))
+        terminal.print_line(Muted(note))
     return 0
 
 

@@ -31,7 +31,7 @@ from countersign.cli.cluster.kubectl import (
     list_objects,
 )
 from countersign.cli.console.program_name import get_program_name
-from countersign.cli.console.terminal import Part, Terminal, style_bold, style_dim, style_yellow
+from countersign.cli.console.terminal import Terminal
 from countersign.cli.registering.agent_setup import build_agent_manifests
 from countersign.cli.registering.apply import apply_manifests, get_existing_object
 from countersign.cli.registering.resource_names import derive_agent_name
@@ -54,6 +54,7 @@ from countersign.kube.document import JsonObject
 from countersign.kube.errors import CountersignError
 from countersign.kube.times import format_stored_time
 from countersign.presentation.change_requests import find_reviewer
+from countersign.presentation.text import Caution, Muted, Strong
 
 _EXIT_USAGE_ERROR: Final = 2
 
@@ -183,7 +184,7 @@ def run_agent(
     with create_private_temp_dir() as folder:
         own = AgentCredentialFiles(agent, Path(folder), left_out)
         messages: dict[
-            Part, None
+            str, None
         ] = {}  # A dict as an ordered set, because several clusters may give the same message
         for cluster in clusters:
             if new:
@@ -201,12 +202,12 @@ def run_agent(
         if child_process.may_hand_off_to_another_process(command[0]):
             warning = f"{command[0]} may hand its work to a process that is already running, or runs elsewhere. That process may act as you, not as {agent}."
             terminal.print_line(
-                style_yellow(warning),
+                Caution(warning),
                 f" Start {command[0]} first, and run this in its terminal: {get_program_name()} run {agent} -- COMMAND",
             )
         elif overrides_kubeconfig(command[0]):
             terminal.print_line(
-                style_yellow(
+                Caution(
                     f"{command[0]} is configured by autorun, which takes precedence: its commands use the agent and contexts that autorun set, not those given here. To change them, run autorun again."
                 )
             )
@@ -244,7 +245,7 @@ def run_agent(
 
 def add_agent_credentials_for_cluster(
     credential_files: AgentCredentialFiles, cluster: KubectlClient, agent: str, namespace: str
-) -> Iterator[Part]:
+) -> Iterator[str]:
     """Adds the agent's credentials for one cluster to its kubeconfig.
 
     Yields messages for the user. Raises CountersignError.
@@ -256,11 +257,11 @@ def add_agent_credentials_for_cluster(
         if find_agent_service_account(identity)
         else "identified as an agent, with the permissions of those credentials"
     )
-    yield style_bold(f"{agent} runs as {username}, {how}.")
+    yield Strong(f"{agent} runs as {username}, {how}.")
     if warning := describe_how_agent_can_bypass(cluster, identity, namespace):
-        yield style_yellow(warning)
+        yield Caution(warning)
     if not _is_user_sponsor(cluster, identity):
-        yield style_yellow(
+        yield Caution(
             f"Its sponsor is {' and '.join(omit_short_names(read_agent(identity).sponsors))}, not you, so Countersign attributes its requests to them. To become a sponsor, ask a cluster administrator to run: {get_program_name()} add agent {agent} --sponsor {shlex.quote(fetch_username(cluster))}"
         )
 
@@ -270,7 +271,7 @@ def _warn_of_credentials_agent_can_reach(
 ) -> None:
     if handed := [name for name in removed_variables if name != "KUBECONFIG"]:
         terminal.print_line(
-            style_dim(
+            Muted(
                 f"Credentials removed from the agent's environment: {', '.join(handed)}. To pass one on, add --keep NAME."
             )
         )
@@ -278,18 +279,16 @@ def _warn_of_credentials_agent_can_reach(
         Path.home(), os.environ.get("KUBECONFIG", "")
     ):
         terminal.print_line(
-            style_yellow(
-                f"The agent can still read other cluster credentials: {', '.join(logins)}."
-            ),
+            Caution(f"The agent can still read other cluster credentials: {', '.join(logins)}."),
             f" With those, it would not be identified as {agent}.",
         )
     if files := child_process.find_credential_files(Path.home()):
         terminal.print_line(
-            style_dim(f"The agent can still read your files, including {', '.join(files)}.")
+            Muted(f"The agent can still read your files, including {', '.join(files)}.")
         )
     if logins or files:
         terminal.print_line(
-            style_dim("To prevent this, run the agent in a container or as another user.")
+            Muted("To prevent this, run the agent in a container or as another user.")
         )
 
 

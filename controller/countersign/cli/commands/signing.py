@@ -21,7 +21,7 @@ from countersign.cli.commands.show import (
 )
 from countersign.cli.console.layout import print_labelled_values, print_text
 from countersign.cli.console.program_name import get_program_name
-from countersign.cli.console.terminal import NoTerminalError, Terminal, print_error, style_yellow
+from countersign.cli.console.terminal import NoTerminalError, Terminal, print_error
 from countersign.cli.reviewing.request_names import (
     CHANGE_REQUESTS,
     NoKeyError,
@@ -32,6 +32,7 @@ from countersign.cli.reviewing.ssh import LocalSshKeys, sign_request_text
 from countersign.kube.document import JsonObject, get_list, get_name, get_string
 from countersign.kube.errors import CountersignError
 from countersign.kube.times import format_stored_time
+from countersign.kube.words import format_truncated_list
 from countersign.presentation.approvals import (
     add_name_suffix,
     build_approval,
@@ -39,7 +40,6 @@ from countersign.presentation.approvals import (
     render_verified_text_to_sign,
 )
 from countersign.presentation.batches import can_be_approved_in_batch, describe_batch
-from countersign.presentation.change_requests import join_truncated
 from countersign.presentation.details import format_status_message
 from countersign.presentation.production import find_signs_of_production
 from countersign.presentation.request_view import RequestView, parse_change_request_view
@@ -48,7 +48,7 @@ from countersign.presentation.severity import (
     must_reviewer_type_target_name,
     rank_severity,
 )
-from countersign.presentation.text import Success
+from countersign.presentation.text import Caution, Success
 
 _POLL_SECONDS: Final = 0.2
 _MAX_PARALLEL_SENDS: Final = 8  # Limited, because each Approval starts a kubectl process
@@ -208,7 +208,7 @@ class ReviewSession(NamedTuple):  # A NamedTuple, because importing dataclasses 
                 able = eligible
                 instead = f"\nAs the requester or a sponsor, withdraw it instead: {get_program_name()} withdraw {request.name}"
             raise CountersignError(
-                f"{me} cannot {self.verdict.lower()} {request.name}. Ask an eligible reviewer: {join_truncated(able) or 'none is registered yet'}.\n"
+                f"{me} cannot {self.verdict.lower()} {request.name}. Ask an eligible reviewer: {format_truncated_list(able) or 'none is registered yet'}.\n"
                 f"The requester and the agent's sponsors are never eligible, and an environment may require a team.{instead}"
             )
         if not self.own_keys.keys:
@@ -267,9 +267,7 @@ class ReviewSession(NamedTuple):  # A NamedTuple, because importing dataclasses 
         typed = self.terminal.prompt(f"{prompt_prefix}, type the name of the target: ")
         if typed and typed not in list_names_accepted_as_confirmation(request):
             self.terminal.print_line(
-                style_yellow(
-                    "That is not the target's name. Check that this is the target you mean."
-                )
+                Caution("That is not the target's name. Check that this is the target you mean.")
             )
         return typed in list_names_accepted_as_confirmation(request)
 
@@ -373,7 +371,7 @@ class ReviewSession(NamedTuple):  # A NamedTuple, because importing dataclasses 
             by_reviewers.setdefault(request.remaining_reviewers, []).append(request)
         for reviewers, alike in by_reviewers.items():
             others = (
-                join_truncated(reviewers, separator=" or ")
+                format_truncated_list(reviewers, separator=" or ")
                 or "another reviewer (none is registered yet)"
             )
             print_text(self.terminal, recorded, f" {format_status_message(alike[0])}")
@@ -399,10 +397,6 @@ def _explain_approval_error(error: KubectlError) -> CountersignError:
 
     If kubectl could not reach the API server, the error already names a remedy.
     """
-    if 'unknown field "spec.statements"' in error.answer:
-        return CountersignError(
-            "This cluster has an older Countersign, which does not accept one signature for several requests. Review each request separately."
-        )
     if error.is_rbac_denial:
         return CountersignError(
             "You do not have permission to create Approvals. Ask your platform team for the ClusterRole countersign-reviewer."
@@ -425,7 +419,7 @@ def check_reviewer_can_confirm_own_request(reviewer_name: str, request: RequestV
     if request.eligible_reviewers is not None and not request.awaits_self_confirmation_by(
         reviewer_name
     ):
-        able = join_truncated(request.remaining_reviewers)
+        able = format_truncated_list(request.remaining_reviewers)
         raise CountersignError(
             f"You cannot confirm {request.name} yourself. Ask a reviewer to approve it: {able or 'none is registered yet'}."
         )

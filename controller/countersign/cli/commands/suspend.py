@@ -39,13 +39,14 @@ from countersign.cli.commands.suspended_agents import (
     parse_suspension,
 )
 from countersign.cli.console.program_name import get_program_name
-from countersign.cli.console.terminal import Terminal, print_error, style_red
+from countersign.cli.console.terminal import Terminal, print_error
 from countersign.kube.api import Clock
 from countersign.kube.clock import SystemClock
 from countersign.kube.document import JsonObject
 from countersign.kube.errors import CountersignError
 from countersign.kube.times import render_time
 from countersign.kube.words import format_truncated_list
+from countersign.presentation.text import Alert
 
 _EXAMPLES: Final = """\
   {program} suspend kiro --reason "deletes ConfigMaps in shop"
@@ -342,7 +343,7 @@ def _print_unproven_agents(
         by_cause.setdefault(cause, []).append(name)
     for cause, affected in by_cause.items():
         listed = format_truncated_list(affected, _MAX_NAMES_LISTED)
-        terminal.print_lines(style_red(f"NOT IN FORCE: {listed} can still write. "), cause)
+        terminal.print_lines(Alert(f"NOT IN FORCE: {listed} can still write. "), cause)
 
 
 def _print_next_steps(terminal: Terminal, names: Sequence[str]) -> None:

@@ -15,9 +15,10 @@ from countersign.api.status_types import ReportedBypass
 from countersign.api.types import AgentIdentity
 from countersign.api.views import read_agent
 from countersign.cli.cluster.kubectl import KubectlClient, KubectlError, run_concurrently
-from countersign.cli.console.terminal import Terminal, style_red, style_yellow
+from countersign.cli.console.terminal import Terminal
 from countersign.kube.document import JsonObject, get_list, get_name, get_string
 from countersign.kube.owner import OWNER_CLUSTER_ROLE, get_operator_namespace
+from countersign.presentation.text import Alert, Caution
 from countersign.rbac.access_review import (
     PATH,
     build_subject_access_review,
@@ -126,7 +127,7 @@ class AgentPermissions:
         for name in agent_names:
             for sentence in self._find_ways_to_bypass_suspension(name):
                 is_closed = False
-                terminal.print_line(style_red(f"{name} CAN BYPASS THE SUSPENSION. "), sentence)
+                terminal.print_line(Alert(f"{name} CAN BYPASS THE SUSPENSION. "), sentence)
             if (
                 self.rbac
                 and find_bypasses_open_to_agent(
@@ -134,12 +135,12 @@ class AgentPermissions:
                 ).has_human_permissions
             ):
                 terminal.print_line(
-                    style_yellow(f"{name} uses the permissions of the person who runs it. "),
+                    Caution(f"{name} uses the permissions of the person who runs it. "),
                     f"If that person may impersonate or write admission policies, it can bypass the suspension. To be sure, revoke its credentials: {MANUAL}operations/suspend-an-agent.md#limits",
                 )
         if agent_names and self.rbac is None:
             terminal.print_line(
-                style_red("NOT CHECKED: "),
+                Alert("NOT CHECKED: "),
                 "roles and bindings cannot be listed, so an agent may be able to impersonate or to write admission policies. Ask a cluster administrator to run the same command.",
             )
             return False

@@ -31,7 +31,7 @@ from countersign.kube.api import Clock
 from countersign.kube.clock import SystemClock
 from countersign.kube.document import JsonObject, get_list
 from countersign.kube.errors import CountersignError
-from countersign.presentation.change_requests import join_truncated
+from countersign.kube.words import format_truncated_list
 from countersign.presentation.comments import list_comments
 from countersign.presentation.request_view import RequestView, parse_change_request_view
 
@@ -255,7 +255,7 @@ def _has_approval_lapsed(request: RequestView) -> bool:
 
 
 def _format_progress(request: RequestView) -> str:
-    who = join_truncated(request.remaining_reviewers, separator=" or ")
+    who = format_truncated_list(request.remaining_reviewers, separator=" or ")
     return f"{request.name}: {request.message or 'Waiting for approval.'}{f' Who can approve: {who}.' if who else ''}"
 
 

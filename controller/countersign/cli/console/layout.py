@@ -8,19 +8,11 @@ import unicodedata
 from collections.abc import Iterable, Iterator, Sequence
 from typing import Final
 
-from countersign.cli.console.terminal import (
-    Part,
-    Terminal,
-    style_bold,
-    style_dim,
-    style_green,
-    style_red,
-)
+from countersign.cli.console.terminal import Terminal, keep_emphasis
 from countersign.presentation.printable import sanitize_for_display
-from countersign.presentation.text import Alert, Fact, Line, Muted, Strong, Success
+from countersign.presentation.text import Fact, Line, Muted
 
 _GAP: Final = 3
-_COLUMN_GAP: Final = 2
 _MIN_TEXT_WIDTH: Final = 20
 _MIN_FLEXIBLE_WIDTH: Final = 16
 _ELLIPSIS: Final = "..."
@@ -28,7 +20,7 @@ _ELLIPSIS: Final = "..."
 
 def print_text(terminal: Terminal, *parts: str, indent: int = 0) -> None:
     for line in _wrap_to_terminal_width(terminal, parts, indent):
-        terminal.print_line(" " * indent, *map(_apply_text_style, line))
+        terminal.print_line(" " * indent, *line)
 
 
 def print_truncated(terminal: Terminal, text: str, indent: int = 0) -> None:
@@ -57,64 +49,56 @@ def print_labelled_values(
         ]
         for place, line in enumerate(lines):
             title = fact.title if place == 0 else ""
-            terminal.print_line(
-                " " * indent, style_dim(title.ljust(column)), *map(_apply_text_style, line)
-            )
+            terminal.print_line(" " * indent, Muted(title.ljust(column)), *line)
 
 
 def print_table(
     terminal: Terminal,
     column_titles: Sequence[str],
-    rows: Sequence[Sequence[Line]],
-    truncatable_column: int,
+    rows: Iterable[Sequence[Line | str]],
+    *,
+    truncatable_column: int | None = None,
+    gap: int = _GAP,
 ) -> bool:
-    """Print a table like kubectl's, truncating only the column `truncatable_column`.
+    """Print a table like kubectl's. Untrusted text in a cell cannot start a new line.
 
-    Prints nothing and returns False if the terminal is too narrow for the other columns.
+    With `truncatable_column`, that column is truncated so that the table fits the terminal. If the
+    terminal is too narrow for the other columns, this prints nothing and returns False.
     """
-    table: list[list[Line]] = [
-        [(title,) for title in column_titles],
-        *([_strip_control_characters(cell) for cell in row] for row in rows),
-    ]
+    table = [list(map(_prepare_cell, row)) for row in (column_titles, *rows)]
     widths = [
-        max(_measure_display_width("".join(row[place])) for row in table)
-        for place in range(len(column_titles))
+        max(_measure_display_width("".join(cell)) for cell in column)
+        for column in zip(*table, strict=True)
     ]
-    if terminal.is_tty:
-        available_width = (
-            terminal.width
-            - sum(widths)
-            + widths[truncatable_column]
-            - _COLUMN_GAP * (len(column_titles) - 1)
-        )
-        if available_width < min(widths[truncatable_column], _MIN_FLEXIBLE_WIDTH):
+    if truncatable_column is not None and terminal.is_tty:
+        wanted = widths[truncatable_column]
+        available = terminal.width - (sum(widths) - wanted) - gap * (len(widths) - 1)
+        if available < min(wanted, _MIN_FLEXIBLE_WIDTH):
             return False
-        widths[truncatable_column] = min(widths[truncatable_column], available_width)
+        widths[truncatable_column] = min(wanted, available)
     for row in table:
-        parts: list[Part] = []
+        parts: list[str] = []
         for cell, width in zip(row, widths, strict=True):
-            fitting = (
-                cell
-                if _measure_display_width("".join(cell)) <= width
-                else (_truncate_to_display_width("".join(cell), width),)
-            )
-            padding = width - _measure_display_width("".join(fitting)) + _COLUMN_GAP
-            parts += [*map(_apply_text_style, fitting), " " * padding]
-        terminal.print_line(*parts[:-1])
+            fitting = cell
+            if _measure_display_width("".join(cell)) > width:
+                fitting = (_truncate_to_display_width("".join(cell), width),)
+            parts += [*fitting, " " * (width - _measure_display_width("".join(fitting)) + gap)]
+        while parts and parts[-1].isspace():
+            parts.pop()
+        terminal.print_line(*parts)
     return True
 
 
-def _apply_text_style(text_part: str) -> Part:
-    style = {Alert: style_red, Success: style_green, Strong: style_bold, Muted: style_dim}.get(
-        type(text_part)
-    )
-    return style(str(text_part)) if style else str(text_part)
+def _prepare_cell(cell: Line | str) -> Line:
+    return _strip_control_characters((cell,) if isinstance(cell, str) else cell)
 
 
 def _strip_control_characters(line: Line) -> Line:
     """Without line breaks and control characters."""
     return tuple(
-        type(part)(sanitize_for_display(re.sub(r"\s+", " ", part))) for part in line if part
+        keep_emphasis(part, sanitize_for_display(re.sub(r"\s+", " ", part)))
+        for part in line
+        if part
     )
 
 
@@ -158,6 +142,6 @@ def _slice_styled_text(text_parts: Line, start: int, end: int) -> Line:
     pieces = []
     for part in text_parts:
         if piece := part[max(start, 0) : max(end, 0)]:
-            pieces.append(type(part)(piece))
+            pieces.append(keep_emphasis(part, piece))
         start, end = start - len(part), end - len(part)
     return tuple(pieces)

@@ -1,66 +1,35 @@
-"""Renders objects as YAML in the style that people write by hand.
-
-This avoids importing a YAML library, which would slow the plugin's start.
-"""
+"""Renders objects as YAML that kubectl reads back unchanged."""
 
 import json
+import math
 import re
-from collections.abc import Iterable, Iterator, Mapping
-from typing import Any, Final
+from collections.abc import Iterable
+from typing import Final
 
 from countersign.kube.document import JsonObject
 
-_PLAIN_SCALAR: Final = re.compile(r"[A-Za-z][-\w.@+=/]*([ :][-\w.@+=/]+)*", re.ASCII)
-# These words must be quoted, since YAML 1.1 or 1.2 reads them as booleans or null.
-_RESERVED_WORDS: Final = frozenset({"true", "false", "yes", "no", "on", "off", "y", "n", "null"})
+_MAY_NOT_BE_TEXT: Final = re.compile(r"[ynYN]\Z|[-+.\d]")
+"""kubectl reads `y`, `1e3` and `0o17` as a boolean and numbers, but PyYAML would not quote them."""
 
 
 def to_yaml(documents: Iterable[JsonObject]) -> str:
-    return "---\n".join(
-        "".join(f"{line}\n" for line in _render_yaml_lines(document)) for document in documents
-    )
+    import yaml  # noqa: PLC0415  # Imported lazily for a fast start
+
+    class Dumper(yaml.SafeDumper):
+        pass
+
+    def represent_text(dumper: Dumper, text: str) -> yaml.Node:
+        needs_quotes = _MAY_NOT_BE_TEXT.match(text) or not text.isprintable()
+        return dumper.represent_scalar("tag:yaml.org,2002:str", text, '"' if needs_quotes else None)
+
+    Dumper.add_representer(str, represent_text)
+    # PyYAML accepts no enums, and would write an alias for a part that two objects share.
+    plain = json.loads(json.dumps(list(documents)))
+    text = yaml.dump_all(plain, Dumper=Dumper, sort_keys=False, allow_unicode=True, width=math.inf)
+    return re.sub(r"[^\n -~]", _escape_if_unprintable, text)
 
 
-def _render_yaml_lines(value: Any) -> Iterator[str]:
-    """Yields the YAML lines for a value.
-
-    As in kubectl's output, list items are not indented below their key.
-    """
-    if not _is_nonempty_collection(value):
-        yield _render_yaml_scalar(value)
-    elif isinstance(value, Mapping):
-        for key, each in value.items():
-            if _is_nonempty_collection(each):
-                yield f"{_render_yaml_scalar(key)}:"
-                indent = "  " if isinstance(each, Mapping) else ""
-                yield from (f"{indent}{line}" for line in _render_yaml_lines(each))
-            else:
-                yield f"{_render_yaml_scalar(key)}: {_render_yaml_scalar(each)}"
-    else:
-        for each in value:
-            first, *more = _render_yaml_lines(each)
-            yield f"- {first}"
-            yield from (f"  {line}" for line in more)
-
-
-def _is_nonempty_collection(value: Any) -> bool:
-    return isinstance(value, Mapping | list | tuple) and len(value) > 0
-
-
-def _render_yaml_scalar(value: Any) -> str:
-    """Renders a scalar.
-
-    A JSON string is valid YAML once its unprintable characters use YAML escapes.
-    """
-    if (
-        isinstance(value, str)
-        and _PLAIN_SCALAR.fullmatch(value)
-        and value.lower() not in _RESERVED_WORDS
-    ):
-        return value
-    if isinstance(value, float):  # YAML 1.1 reads 5e-05 as a string, and 5.0e-05 as a number
-        return re.sub(r"^(-?\d+)e", r"\1.0e", json.dumps(value))
-    return "".join(
-        char if char.isprintable() else f"\\U{ord(char):08x}"
-        for char in json.dumps(value, ensure_ascii=False)
-    )
+def _escape_if_unprintable(found: re.Match[str]) -> str:
+    """PyYAML does not escape the characters that reverse or hide text on a terminal."""
+    character = found[0]
+    return character if character.isprintable() else f"\\U{ord(character):08x}"

@@ -7,49 +7,25 @@ import io
 import os
 import shutil
 import sys
-import textwrap
-import unicodedata
-from collections.abc import Iterable, Sequence
 from contextlib import AbstractContextManager
-from typing import NamedTuple, TextIO
+from typing import Final, TextIO
 
 from countersign.cli.console.progress import ProgressLine
 from countersign.kube.errors import CountersignError
 from countersign.presentation.printable import sanitize_for_display, sanitize_line
+from countersign.presentation.text import Alert, Caution, Muted, Strong, Success
+
+_STYLES: Final[dict[type[str], int]] = {Strong: 1, Muted: 2, Alert: 31, Success: 32, Caution: 33}
+"""The SGR code (ECMA-48, 8.3.117) for each kind of emphasis."""
 
 
 class NoTerminalError(CountersignError):
     """The program must ask a question, but there is no terminal."""
 
 
-class StyledText(NamedTuple):  # a NamedTuple, because importing dataclasses would take 20 ms
-    """Text with a terminal style, given as an SGR code (ECMA-48, 8.3.117)."""
-
-    text: str
-    code: int
-
-
-Part = str | StyledText
-
-
-def style_bold(text: str) -> StyledText:
-    return StyledText(text, 1)
-
-
-def style_dim(text: str) -> StyledText:
-    return StyledText(text, 2)
-
-
-def style_red(text: str) -> StyledText:
-    return StyledText(text, 31)
-
-
-def style_green(text: str) -> StyledText:
-    return StyledText(text, 32)
-
-
-def style_yellow(text: str) -> StyledText:
-    return StyledText(text, 33)
+def keep_emphasis(part: str, text: str) -> str:
+    """Returns `text` with the emphasis of `part`."""
+    return type(part)(text) if type(part) in _STYLES else text
 
 
 def write_utf8_output(text: str) -> None:
@@ -106,11 +82,11 @@ class Terminal:
             return False
         return True
 
-    def print_line(self, *parts: Part) -> None:
+    def print_line(self, *parts: str) -> None:
         """Prints the parts as one line. A line feed in untrusted text cannot start another."""
-        self.print_lines(*map(_replace_line_feeds, parts))
+        self.print_lines(*(keep_emphasis(part, sanitize_line(part)) for part in parts))
 
-    def print_lines(self, *parts: Part) -> None:
+    def print_lines(self, *parts: str) -> None:
         """Prints parts that may have line feeds, such as a manifest or an error with its remedy.
 
         It adds a newline, and flushes, since the program may block afterwards.
@@ -118,46 +94,6 @@ class Terminal:
         with self._progress.hide():
             self._out.write("".join(map(self._render_styled_text, parts)) + "\n")
             self._out.flush()
-
-    def print_table(self, titles: Sequence[str], rows: Sequence[Sequence[Part]]) -> None:
-        """Print a table in kubectl's format. Untrusted text in a cell cannot start a new line."""
-        lines = [[_collapse_to_one_line(cell) for cell in line] for line in (titles, *rows)]
-        widths = [
-            max(len(_get_plain_text(line[column])) for line in lines)
-            for column in range(len(titles))
-        ]
-        for line in lines:
-            cells = [
-                self._render_styled_text(cell) + " " * (width - len(_get_plain_text(cell)))
-                for cell, width in zip(line, widths, strict=True)
-            ]
-            with self._progress.hide():
-                self._out.write("   ".join(cells).rstrip() + "\n")
-
-    def print_titled_rows(self, rows: Iterable[tuple[str, Sequence[Part]]]) -> None:
-        """Print rows that each have a title and lines.
-
-        Long lines are wrapped inside their column, so that untrusted text cannot imitate a row.
-        """
-        given = [(title, lines) for title, lines in rows if lines]
-        indent = max((len(title) for title, _ in given), default=0) + 3
-        for title, lines in given:
-            for part in lines:
-                for line in self._wrap_to_width(_get_plain_text(part), indent):
-                    styled = StyledText(line, part.code) if isinstance(part, StyledText) else line
-                    self.print_line(style_dim(title.ljust(indent)), styled)
-                    title = ""  # noqa: PLW2901  # show the title only next to the first line
-
-    def _wrap_to_width(self, text: str, indent: int) -> list[str]:
-        text = sanitize_for_display(" ".join(text.split()))
-        if not self._out.isatty():
-            return [text]
-        columns = (
-            2 if any(unicodedata.east_asian_width(character) in "WF" for character in text) else 1
-        )
-        return textwrap.wrap(
-            text, max(self.width - indent, 20) // columns, break_on_hyphens=False
-        ) or [text]
 
     def clear_screen(self) -> None:
         if self._out.isatty():
@@ -183,13 +119,11 @@ class Terminal:
             )
         return line.strip()
 
-    def _render_styled_text(self, text_part: Part) -> str:
-        text = sanitize_for_display(_get_plain_text(text_part))
-        return (
-            f"\x1b[{text_part.code}m{text}\x1b[0m"
-            if self._colour and isinstance(text_part, StyledText)
-            else text
-        )
+    def _render_styled_text(self, part: str) -> str:
+        text = sanitize_for_display(part)
+        if self._colour and type(part) in _STYLES:
+            return f"\x1b[{_STYLES[type(part)]}m{text}\x1b[0m"
+        return text
 
 
 def _replace_encoding_errors(stream: TextIO) -> TextIO:
@@ -200,17 +134,3 @@ def _replace_encoding_errors(stream: TextIO) -> TextIO:
     if isinstance(stream, io.TextIOWrapper) and stream.errors != "replace":
         stream.reconfigure(errors="replace")
     return stream
-
-
-def _get_plain_text(text_part: Part) -> str:
-    return text_part.text if isinstance(text_part, StyledText) else text_part
-
-
-def _replace_line_feeds(text_part: Part) -> Part:
-    line = sanitize_line(_get_plain_text(text_part))
-    return StyledText(line, text_part.code) if isinstance(text_part, StyledText) else line
-
-
-def _collapse_to_one_line(text_part: Part) -> Part:
-    line = " ".join(_get_plain_text(text_part).split())
-    return StyledText(line, text_part.code) if isinstance(text_part, StyledText) else line

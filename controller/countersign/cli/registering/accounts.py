@@ -11,9 +11,10 @@ from countersign.api.names import GROUP
 from countersign.api.usernames import casefold_username
 from countersign.api.views import read_agent, read_reviewer
 from countersign.cli.cluster.kubectl import KubectlClient, list_if_allowed, list_objects
-from countersign.cli.console.terminal import Terminal, style_yellow
+from countersign.cli.console.terminal import Terminal
 from countersign.kube.document import JsonObject, get_namespaced_name
 from countersign.kube.words import format_truncated_list
+from countersign.presentation.text import Caution
 
 _SIMILARITY_CUTOFF: Final = 0.8
 _MAX_NAMES_SHOWN: Final = 5
@@ -55,13 +56,13 @@ def warn_of_missing_accounts(
     accounts = list_service_accounts(cluster)
     if accounts is None:
         terminal.print_line(
-            style_yellow(
+            Caution(
                 "You do not have permission to list ServiceAccounts, so the agent's ServiceAccount was not verified. Check its spelling yourself."
             )
         )
         return
     for sentence in describe_missing_accounts(identity, {*accounts, *accounts_being_created}):
-        terminal.print_line(style_yellow(sentence))
+        terminal.print_line(Caution(sentence))
 
 
 def _list_subject_service_accounts(identity: JsonObject) -> list[str]:
@@ -102,7 +103,7 @@ def warn_of_unregistered_sponsors(
             else []
         )
         terminal.print_line(
-            style_yellow(
+            Caution(
                 f"These sponsors are not registered as reviewers: {format_truncated_list(unregistered, _MAX_NAMES_SHOWN)}.{f' Did you mean {near[0]}?' if near else ''}"
             ),
             " Check the spelling: a sponsor who is a reviewer under a different name could approve their own agent's requests. A sponsor is a person who runs the agent.",

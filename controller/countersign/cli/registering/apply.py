@@ -22,13 +22,7 @@ from countersign.cli.console.confirmation import require_confirmation
 from countersign.cli.console.manifest_lines import summarize_manifest
 from countersign.cli.console.manifest_yaml import to_yaml
 from countersign.cli.console.program_name import get_program_name
-from countersign.cli.console.terminal import (
-    NoTerminalError,
-    Terminal,
-    style_green,
-    style_red,
-    write_utf8_output,
-)
+from countersign.cli.console.terminal import NoTerminalError, Terminal, write_utf8_output
 from countersign.cli.registering.accounts import (
     warn_of_missing_accounts,
     warn_of_unregistered_sponsors,
@@ -42,6 +36,7 @@ from countersign.kube.document import (
     get_string,
 )
 from countersign.kube.errors import CountersignError
+from countersign.presentation.text import Alert, Success
 
 _KINDS_WITH_IN_FORCE: Final = frozenset({"AgentIdentity", "ProtectedEnvironment"})
 """Kinds that the operator compiles into admission policies and webhook entries.
@@ -142,7 +137,7 @@ def apply_manifests(
         _apply_step(cluster, terminal, step)
     # After a kind with an InForce condition, the output already ends with "is in force."
     if terminal.is_tty and changes[-1]["kind"] not in _KINDS_WITH_IN_FORCE:
-        terminal.print_line(style_green("Applied."))
+        terminal.print_line(Success("Applied."))
     return 0
 
 
@@ -199,7 +194,7 @@ def _apply_step(cluster: KubectlClient, terminal: Terminal, step: _Step) -> None
         _patch_object(cluster, change, existing)
     elif change:
         _create_object(cluster, change)
-    title = style_green(f"{document['kind']} {get_name(document)}")
+    title = Success(f"{document['kind']} {get_name(document)}")
     if document["kind"] in _KINDS_WITH_IN_FORCE:
         wait_until_enforced(cluster, document)
         if change:
@@ -358,7 +353,7 @@ def _print_diff(terminal: Terminal, old: JsonObject, new: JsonObject) -> None:
         to_yaml([old]).splitlines(), to_yaml([new]).splitlines(), n=0, lineterm=""
     ):
         if not line.startswith(("---", "+++", "@@")):
-            terminal.print_line(style_green(line) if line.startswith("+") else style_red(line))
+            terminal.print_line(Success(line) if line.startswith("+") else Alert(line))
 
 
 def _patch_object(cluster: KubectlClient, document: JsonObject, old: JsonObject) -> None:

@@ -17,10 +17,11 @@ from pathlib import Path
 from typing import Final
 
 from countersign.cli.console.program_name import get_program_name
-from countersign.cli.console.terminal import Terminal, style_yellow
+from countersign.cli.console.terminal import Terminal
 from countersign.cli.registering.saved_keys import extract_key_lines
 from countersign.kube.errors import CountersignError
 from countersign.kube.words import format_truncated_list
+from countersign.presentation.text import Caution
 
 _FORMAT_HINT: Final = "one username per line, as `kubectl auth whoami` shows it to that person"
 _MAX_LINES_SHOWN: Final = 5
@@ -83,7 +84,7 @@ def read_usernames(file: str, terminal: Terminal) -> list[str]:
         doubtful = [line for line in lines if not _is_qualified(line)]
     if doubtful:
         terminal.print_line(
-            style_yellow(f"{file}: check that these lines are usernames: {_quote(doubtful)}")
+            Caution(f"{file}: check that these lines are usernames: {_quote(doubtful)}")
         )
     return lines
 

@@ -3,9 +3,11 @@
 A file may be in one of PowerShell's encodings, or in the RFC 4716 format that PuTTY writes.
 """
 
+import io
 import re
 from typing import Final
 
+from countersign.kube.encodings import open_as_text
 from countersign.signatures.ssh_wire import SshWireReader, WireFault, decode_base64
 
 MAX_KEY_FILE_BYTES: Final = 64 * 1024
@@ -22,10 +24,8 @@ def extract_key_lines(data: bytes) -> list[str]:
 
     Each key becomes one line of the form `TYPE BASE64 [comment]`.
     """
-    encoding = "utf-16" if data.startswith((b"\xff\xfe", b"\xfe\xff")) else "utf-8-sig"
-    written = "\n".join(
-        map(str.strip, _strip_invisible_characters(data.decode(encoding, "replace")).splitlines())
-    )
+    text = open_as_text(io.BufferedReader(io.BytesIO(data))).read()
+    written = "\n".join(map(str.strip, _strip_invisible_characters(text).splitlines()))
     return [
         line
         for line in _RFC_4716.sub(_convert_rfc4716_block, written).splitlines()

@@ -26,15 +26,7 @@ from countersign.cli.cluster.kubectl import KubectlClient, KubectlError, list_ob
 from countersign.cli.commands.run import add_agent_credentials_for_cluster, create_agent
 from countersign.cli.console.confirmation import require_confirmation
 from countersign.cli.console.program_name import get_program_name
-from countersign.cli.console.terminal import (
-    Terminal,
-    style_bold,
-    style_dim,
-    style_green,
-    style_red,
-    style_yellow,
-    write_utf8_output,
-)
+from countersign.cli.console.terminal import Terminal, write_utf8_output
 from countersign.cli.registering.agent_setup import derive_personal_agent_name
 from countersign.cli.registering.resource_names import derive_agent_name
 from countersign.cli.running.agent_kubeconfig import (
@@ -79,6 +71,7 @@ from countersign.features.autorun.tool_identities import check_coding_tools_use_
 from countersign.features.autorun.tools import TOOLS, render_exports_script
 from countersign.kube.document import get_list, get_name, get_string
 from countersign.kube.errors import CountersignError
+from countersign.presentation.text import Alert, Caution, Muted, Strong, Success
 
 _EXAMPLES: Final = """\
   {program} autorun kiro                           Claude Code, Codex and Gemini CLI act as the agent kiro
@@ -218,7 +211,7 @@ def _enable_autorun(
             f"For other tools, add --wrap-login: {AUTORUN_DOCS}#cover-other-tools"
         )
     for warning in check_files_are_not_temporary(get_plugin_path(), autorun_state.kubeconfigs):
-        terminal.print_line(style_yellow(warning))
+        terminal.print_line(Caution(warning))
     for tool in tools:
         tool_config.add_kubeconfig_to_tool(file_changes, autorun_state, tool)
 
@@ -247,7 +240,7 @@ def _enable_autorun(
     )
     if _confirm_and_apply(file_changes, terminal, yes=options.yes):
         terminal.print_line(
-            style_bold("Restart any coding tool that is running."),
+            Strong("Restart any coding tool that is running."),
             f" The tools start in context {next(iter(selected))}, regardless of your current context.",
         )
     _print_tool_coverage(terminal)
@@ -298,11 +291,11 @@ def _format_rerun_arguments(
 def _print_tool_coverage(terminal: Terminal) -> None:
     for finding in check_coding_tools_use_agent_identity():
         if finding.remedy:
-            terminal.print_line(style_yellow(finding.message), f" Remedy: {finding.remedy}")
+            terminal.print_line(Caution(finding.message), f" Remedy: {finding.remedy}")
         else:
-            terminal.print_line(style_green(finding.message))
+            terminal.print_line(Success(finding.message))
     terminal.print_line(
-        style_dim(
+        Muted(
             f"autorun prevents accidents, but is not a security boundary: an agent that clears its environment variables acts as you. See {AUTORUN_DOCS}"
         )
     )
@@ -405,11 +398,9 @@ def _confirm_and_apply(file_changes: FileChangePlan, terminal: Terminal, *, yes:
         terminal.print_line("Nothing to change.")
         return False
     for file, lines in file_changes.list_changes().items():
-        terminal.print_line(style_bold(abbreviate_home_path(file)))
+        terminal.print_line(Strong(abbreviate_home_path(file)))
         for line in lines:
-            terminal.print_line(
-                "  ", {"+": style_green, "-": style_red}.get(line[0], style_dim)(line)
-            )
+            terminal.print_line("  ", {"+": Success, "-": Alert}.get(line[0], Muted)(line))
     if not yes:
         # --new may have registered the agent by now.
         require_confirmation(

@@ -15,7 +15,7 @@ from countersign.api.v1alpha1 import render_change_request
 from countersign.features.notifications.recipients import ON_DELETION, Address
 from countersign.kube.document import JsonObject
 from countersign.kube.times import format_time
-from countersign.kube.words import format_truncated_list
+from countersign.kube.words import format_truncated_list, truncate_list
 from countersign.operator.accidents import Accident
 from countersign.operator.reports import Notification
 from countersign.presentation.details import describe_missing_approvals
@@ -248,7 +248,9 @@ def _list_facts(request: RequestView, now: datetime) -> list[Fact]:
     before the changes, behind which an agent could hide them.
     """
     changes = describe_changes(request)
-    listed = _join_truncated(["".join(line) for line in changes.lines])
+    listed = "; ".join(
+        truncate_list(["".join(line) for line in changes.lines], _MAX_CHANGES_LISTED)
+    )
     return [
         describe_environments(request),
         make_titled_fact(
@@ -260,9 +262,3 @@ def _list_facts(request: RequestView, now: datetime) -> list[Fact]:
         describe_whether_target_is_in_use(request, now),
         make_titled_fact(changes.title, listed),
     ]
-
-
-def _join_truncated(parts: Sequence[str]) -> str:
-    return "; ".join(parts[:_MAX_CHANGES_LISTED]) + (
-        f"; and {len(parts) - _MAX_CHANGES_LISTED} more" if len(parts) > _MAX_CHANGES_LISTED else ""
-    )

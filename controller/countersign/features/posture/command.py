@@ -16,15 +16,10 @@ from countersign.api.types import AgentIdentity, Profile
 from countersign.api.v1alpha1 import parse_agent_identity
 from countersign.api.views import read_environment
 from countersign.cli.arguments import build_command_parser, build_kubectl
+from countersign.cli.console.layout import print_labelled_values
 from countersign.cli.console.output import FORMATS, print_document
 from countersign.cli.console.program_name import get_program_name
-from countersign.cli.console.terminal import (
-    Terminal,
-    style_bold,
-    style_green,
-    style_red,
-    style_yellow,
-)
+from countersign.cli.console.terminal import Terminal
 from countersign.kube.document import JsonObject, get_list, get_name, get_string, parse_json
 from countersign.kube.errors import CountersignError
 from countersign.kube.owner import get_operator_namespace
@@ -33,6 +28,7 @@ from countersign.policies.hardened.destructive_updates import NAME as HARDENED
 from countersign.policies.hardened.policy_jail import NAME as JAIL
 from countersign.policies.hardened.policy_jail import can_flow_schema_throttle_agent
 from countersign.presentation.printable import sanitize_for_display
+from countersign.presentation.text import Alert, Caution, Strong, Success, make_titled_fact
 from countersign.rbac.assess import (
     Posture,
     PostureContext,
@@ -228,27 +224,24 @@ def _summarize_bypass_assessments(assessments: Mapping[str, Posture]) -> tuple[s
 
 def _print_bypass_assessments(assessments: Mapping[str, Posture], terminal: Terminal) -> None:
     for name, posture in assessments.items():
-        terminal.print_line(style_bold(f"Agent {name}"))
+        terminal.print_line(Strong(f"Agent {name}"))
         for each in posture.open:
-            style, kind = (
-                (style_red, "direct") if each.bypass.direct else (style_yellow, "indirect")
-            )
+            style, kind = (Alert, "direct") if each.bypass.direct else (Caution, "indirect")
             terminal.print_line("  ", style(f"{each.bypass.name} ({kind} bypass)"))
-            terminal.print_titled_rows(
-                [
-                    ("    It may", [each.bypass.lets]),
-                    ("    Where", [each.where]),
-                    ("    Granted by", [format_truncated_list(each.bindings, _NAMED)]),
-                    ("    Remedy", [each.bypass.remedy]),
-                ]
-            )
+            facts = [
+                make_titled_fact("It may", each.bypass.lets),
+                make_titled_fact("Where", each.where),
+                make_titled_fact("Granted by", format_truncated_list(each.bindings, _NAMED)),
+                make_titled_fact("Remedy", each.bypass.remedy),
+            ]
+            print_labelled_values(terminal, facts, indent=4)
         if not posture.is_conclusive:
-            terminal.print_line("  ", style_yellow(posture.why_inconclusive))
+            terminal.print_line("  ", Caution(posture.why_inconclusive))
         elif not posture.open:
-            terminal.print_line("  ", style_green(_NO_BYPASS))
+            terminal.print_line("  ", Success(_NO_BYPASS))
         terminal.print_line()
     warning, rest = _summarize_bypass_assessments(assessments)
-    terminal.print_line(style_red(f"{warning} ") if warning else "", rest)
+    terminal.print_line(Alert(f"{warning} ") if warning else "", rest)
 
 
 def _format_as_markdown(bypass_assessments: Mapping[str, Posture]) -> str:

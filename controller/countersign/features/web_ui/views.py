@@ -21,8 +21,8 @@ from countersign.features.web_ui.signing import (
 from countersign.kube.api import Clock
 from countersign.kube.document import JsonObject
 from countersign.kube.durations import render_duration
+from countersign.kube.words import format_truncated_list
 from countersign.presentation.batches import describe_batch, format_batch_title, group_into_batches
-from countersign.presentation.change_requests import join_truncated
 from countersign.presentation.comments import describe_comments
 from countersign.presentation.contents import (
     list_deleted_resources_for_table,
@@ -199,7 +199,7 @@ class PageRenderer:
             message="" if is_pending and not has_approved else format_status_message(first),
             has_approved=has_approved and Outcome.REJECTED not in outcomes,
             is_eligible=is_eligible,
-            remaining=join_truncated(first.remaining_reviewers),
+            remaining=format_truncated_list(first.remaining_reviewers),
             is_pending=is_pending,
             is_open_access=all(request.is_open_access for request in requests),
             cool_off=render_duration(self._cool_off),

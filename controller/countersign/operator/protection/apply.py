@@ -201,7 +201,7 @@ class AdmissionObjectWriter:
         changed = [each for each in policies if self._needs_write(each)]
         # The policies that check the webhook configuration's structure are written last. This
         # module's docstring says why.
-        frames = [each for each in changed if each.name in SELF_PROTECTION_POLICIES]
+        frames = [each for each in changed if _is_self_protection_policy(each)]
         errors = await self._apply_all([each for each in changed if each not in frames], semaphore)
         errors += await self._apply_all(frames, semaphore)
         if len(errors) < len(changed):
@@ -478,6 +478,11 @@ class AdmissionObjectWriter:
             self._last_writes.clear()
             return ""
         return get_uid(role)
+
+
+def _is_self_protection_policy(admission_object: AdmissionObject) -> bool:
+    is_policy = admission_object.kind == "ValidatingAdmissionPolicy"
+    return is_policy and admission_object.name in SELF_PROTECTION_POLICIES
 
 
 def _is_owned_by_countersign(document: JsonObject) -> bool:

@@ -10,6 +10,7 @@ from hashlib import sha256
 from typing import Any, Final
 
 from countersign.kube.document import JsonObject, get_list, get_string, render_canonical_json
+from countersign.kube.words import truncate_list
 
 OWN_FIELD_MANAGER_PREFIX: Final = "countersign-operator"
 MAX_DIFF_LINES: Final = 20
@@ -65,11 +66,7 @@ def list_differences(desired: Any, observed: Any) -> tuple[str, ...]:
         f"{path or 'all of it'}: {_format_diff_value(one)} -> {_format_diff_value(other)}"
         for path, one, other in _iter_differing_leaves(desired, observed, "")
     ]
-    return (
-        tuple(lines)
-        if len(lines) <= MAX_DIFF_LINES
-        else (*lines[:MAX_DIFF_LINES], f"and {len(lines) - MAX_DIFF_LINES} more places")
-    )
+    return tuple(truncate_list(lines, MAX_DIFF_LINES, "places"))
 
 
 def list_missing_fields(desired: Any, observed: Any) -> tuple[str, ...]:

@@ -12,16 +12,11 @@ from typing import Final, NamedTuple
 
 from countersign.cli.arguments import build_command_parser, build_kubectl
 from countersign.cli.cluster.kubectl import KubectlClient
+from countersign.cli.console.layout import print_table
 from countersign.cli.console.manifest_yaml import to_yaml
 from countersign.cli.console.output import add_output_flag, print_document
 from countersign.cli.console.printed_commands import format_command
-from countersign.cli.console.terminal import (
-    Terminal,
-    style_bold,
-    style_green,
-    style_red,
-    style_yellow,
-)
+from countersign.cli.console.terminal import Terminal
 from countersign.features.undo.cli.dialog import explain_permission_errors
 from countersign.features.undo.cli.filter_flags import add_history_filter_flags
 from countersign.features.undo.cli.history_health import (
@@ -67,6 +62,7 @@ from countersign.kube.document import Json, JsonObject, get_list, get_string_map
 from countersign.kube.times import format_stored_time, format_time, render_time
 from countersign.kube.words import format_truncated_list
 from countersign.presentation.change_requests import format_short_duration
+from countersign.presentation.text import Alert, Caution, Strong, Success
 
 _OPERATION_VERBS: Final = {
     CREATE: "created",
@@ -242,11 +238,11 @@ def _describe_possible_undo(step: UndoStep, names: ObjectNames) -> str:
 
 def _warn_of_history_problems(terminal: Terminal, reader: HistoryReader, history: History) -> None:
     if not reader.store.is_on:
-        terminal.print_line(style_yellow(HISTORY_OFF))
+        terminal.print_line(Caution(HISTORY_OFF))
     if write_error := read_history_write_error(reader.cluster):
-        terminal.print_line(style_yellow(write_error))
+        terminal.print_line(Caution(write_error))
     if invalid_entries := describe_invalid_entries(reader.store, history):
-        terminal.print_line(style_yellow(invalid_entries))
+        terminal.print_line(Caution(invalid_entries))
 
 
 def _print_table(
@@ -259,7 +255,8 @@ def _print_table(
     by_object: dict[str, list[tuple[RecordedChange, str]]] = {}
     for change, verdict in rows:
         by_object.setdefault(change.entry.place.key, []).append((change, verdict))
-    terminal.print_table(
+    print_table(
+        terminal,
         ("NAME", "AGE", "BY", "ACTION", "OBJECT", "CHANGES", "CAN UNDO", "FIELDS"),
         [_format_table_row(group, now, names) for group in by_object.values()],
     )
@@ -279,7 +276,7 @@ def _warn_of_evictions(terminal: Terminal, reach: JsonObject) -> None:
         for pool in (DELETIONS, UPDATES):
             if pool in times:
                 terminal.print_line(
-                    style_yellow(
+                    Caution(
                         f"Warning: the history reached its size limit and evicted some {pool} "
                         f"by {agent} up to {format_stored_time(times[pool])}. "
                         "They are not listed and cannot be undone: "
@@ -378,7 +375,7 @@ def _print_diff(
 ) -> None:
     entry = change.entry
     terminal.print_line(
-        style_bold(
+        Strong(
             f"{entry.name}: {name_requester(entry)} {_describe_action(entry)} "
             f"{names.describe(entry.place)} at {format_time(entry.at)}."
         ),
@@ -390,9 +387,9 @@ def _print_diff(
         lines = ["Its contents cannot be shown, because they are malformed."]
     for line in lines:
         if line.startswith("-"):
-            terminal.print_line(style_red(line))
+            terminal.print_line(Alert(line))
         elif line.startswith("+"):
-            terminal.print_line(style_green(line))
+            terminal.print_line(Success(line))
         else:
             terminal.print_line(line)
 

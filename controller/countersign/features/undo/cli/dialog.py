@@ -11,9 +11,10 @@ from countersign.api import sentences
 from countersign.api.names import MANUAL
 from countersign.cli.cluster.kubectl import KubectlClient, KubectlError
 from countersign.cli.console.program_name import get_program_name
-from countersign.cli.console.terminal import Terminal, style_yellow
+from countersign.cli.console.terminal import Terminal
 from countersign.features.undo.cli.read.live import read_username
 from countersign.kube.errors import CountersignError
+from countersign.presentation.text import Caution
 
 _POLL_SECONDS: Final = 0.5
 _POLLS_BEFORE_MESSAGE: Final = 4
@@ -47,7 +48,7 @@ def wait_until(
             for line in explain():
                 if line not in printed:
                     printed.add(line)
-                    terminal.print_line(style_yellow(line))
+                    terminal.print_line(Caution(line))
         time.sleep(_POLL_SECONDS)
     raise WaitTimeoutError(
         f"Timed out after two minutes while waiting until {description}. {timeout_advice}"

@@ -16,8 +16,9 @@ from countersign.api.names import ANNOTATION_DISCARD, LABEL_KEPT
 from countersign.cli.arguments import build_command_parser, build_kubectl, reject_empty_value
 from countersign.cli.cluster.kubectl import KubectlClient
 from countersign.cli.console.confirmation import prompt_user
+from countersign.cli.console.layout import print_labelled_values
 from countersign.cli.console.program_name import get_program_name
-from countersign.cli.console.terminal import Part, Terminal, style_bold, style_green, style_red
+from countersign.cli.console.terminal import Terminal
 from countersign.features.undo.cli.apply.records import annotate_record
 from countersign.features.undo.cli.dialog import (
     WaitTimeoutError,
@@ -58,6 +59,7 @@ from countersign.features.undo.volumes.record import find_record_outlasting_disc
 from countersign.kube.clock import SystemClock
 from countersign.kube.document import JsonObject, get_name, get_string
 from countersign.kube.errors import CountersignError
+from countersign.presentation.text import Alert, Fact, Strong, Success, make_titled_fact
 
 _EXAMPLES: Final = """\
   {program} discard payments    delete the retained volumes and recorded changes of this namespace now
@@ -189,13 +191,13 @@ def _discard_deletions(
     released = [volume for volume in volumes.values() if not is_bound(volume)]
     in_use = [volume for volume in volumes.values() if is_bound(volume)]
     title, expected_answer = _name_deletions(chosen, name)
-    terminal.print_line(style_bold(f"Permanently delete the retained data of {title}"))
+    terminal.print_line(Strong(f"Permanently delete the retained data of {title}"))
     staying = [
         f"{_describe_volume(retained[volume])}, retained for {record.name}"
         for volume, record in shared.items()
     ]
-    rows = _list_consequences(chosen, released, in_use, entries)
-    terminal.print_titled_rows([*rows, ("Not deleted (shared)", staying)])
+    facts = _list_consequences(chosen, released, in_use, entries)
+    print_labelled_values(terminal, [*facts, make_titled_fact("Not deleted (shared)", *staying)])
     if not yes:
         what = f"the name {expected_answer}" if name else "the word all"
         question = f"This cannot be undone. To continue, type {what}: "
@@ -207,7 +209,7 @@ def _discard_deletions(
     if entries:
         delete_entries(cluster, entries, only_secret_values=False)
     terminal.print_line(
-        style_green("Done."),
+        Success("Done."),
         f" Volumes deleted: {len(released)}. "
         f"Volumes still in use, with their original reclaim policy restored: {len(in_use)}.",
     )
@@ -240,7 +242,7 @@ def _list_consequences(
     released: Sequence[JsonObject],
     in_use: Sequence[JsonObject],
     entries: Sequence[HistoryEntry],
-) -> list[tuple[str, Sequence[Part]]]:
+) -> list[Fact]:
     """Returns the titled rows that say what is deleted, and which volumes are not."""
     deleted = [_describe_volume(volume) for volume in released]
     with_own_policy = []
@@ -250,12 +252,13 @@ def _list_consequences(
         with_own_policy += [volume for volume in record.volumes if volume.policy == "Retain"]
     history_lines = []
     if entries:
-        history_lines.append(style_red(f"{len(entries)}, with the recorded objects"))
+        history_lines.append(Alert(f"{len(entries)}, with the recorded objects"))
+    deleted_lines: list[str] = [Alert(line) for line in deleted] or ["no volumes"]
     return [
-        ("Permanently deleted", [style_red(line) for line in deleted] or ["no volumes"]),
-        ("History entries", history_lines),
-        ("Not deleted (in use)", [_describe_volume(volume) for volume in in_use]),
-        ("Not deleted (own Retain policy)", format_volume_lines(with_own_policy)),
+        make_titled_fact("Permanently deleted", *deleted_lines),
+        make_titled_fact("History entries", *history_lines),
+        make_titled_fact("Not deleted (in use)", *map(_describe_volume, in_use)),
+        make_titled_fact("Not deleted (own Retain policy)", *format_volume_lines(with_own_policy)),
     ]
 
 

@@ -6,7 +6,7 @@ from functools import partial
 from countersign.api.history import DISCARD_OPTION
 from countersign.cli.cluster.kubectl import KubectlClient, KubectlError, run_concurrently
 from countersign.cli.console.confirmation import prompt_user
-from countersign.cli.console.terminal import Terminal, style_bold, style_green
+from countersign.cli.console.terminal import Terminal
 from countersign.features.undo.cli.read.history import EVERYTHING, History, build_scope
 from countersign.features.undo.cli.read.history_filter import HistoryFilter
 from countersign.features.undo.cli.read.history_reader import HistoryReader
@@ -15,6 +15,7 @@ from countersign.features.undo.cli.select.changes import match_entries
 from countersign.features.undo.cli.select.scope import read_history_of_names
 from countersign.features.undo.history.entry import HistoryEntry
 from countersign.kube.errors import CountersignError
+from countersign.presentation.text import Strong, Success
 
 
 def list_entries_of_namespace(
@@ -94,7 +95,7 @@ def confirm_and_delete_entries(
 ) -> None:
     """Deletes the entries once the user has typed `name` to confirm. Raises CountersignError."""
     terminal.print_line(
-        style_bold(
+        Strong(
             f"Permanently delete the recorded previous versions of {subject} "
             f"(history entries: {len(entries)}). Live objects are not affected."
         )
@@ -103,9 +104,7 @@ def confirm_and_delete_entries(
     if not yes and prompt_user(terminal, question, "--yes") != name:
         raise CountersignError("Cancelled. Nothing was changed.")
     delete_entries(cluster, entries, only_secret_values=only_secret_values)
-    terminal.print_line(
-        style_green("Done."), " Backups of etcd may still contain the previous values."
-    )
+    terminal.print_line(Success("Done."), " Backups of etcd may still contain the previous values.")
 
 
 def delete_entries(

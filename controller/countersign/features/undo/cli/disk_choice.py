@@ -7,6 +7,7 @@ from collections.abc import Sequence
 from contextlib import suppress
 from datetime import datetime
 
+from countersign.cli.console.layout import print_table
 from countersign.cli.console.printed_commands import format_command
 from countersign.cli.console.terminal import NoTerminalError, Terminal
 from countersign.features.undo.cli.read.claims import get_release_time
@@ -27,8 +28,10 @@ def choose_disk(
         f"{len(disks)} disks have belonged to a PVC named {disks[0].claim}. "
         "The newest may be an empty one that a tool created."
     )
-    terminal.print_table(
-        ("VOLUME", "SIZE", "CREATED", "PVC DELETED"), [_build_row(disk, now) for disk in disks]
+    print_table(
+        terminal,
+        ("VOLUME", "SIZE", "CREATED", "PVC DELETED"),
+        [_build_row(disk, now) for disk in disks],
     )
     answer = ""
     if may_ask:

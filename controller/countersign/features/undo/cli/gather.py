@@ -6,7 +6,6 @@ and waits for deletions that are still running. The functions raise CountersignE
 
 from functools import partial
 
-from countersign.cli.console.terminal import style_yellow
 from countersign.features.undo.cli.context import Context
 from countersign.features.undo.cli.disk_choice import choose_disk
 from countersign.features.undo.cli.read.cascades import read_cascades, select_executed_entries
@@ -25,6 +24,7 @@ from countersign.features.undo.cli.waiting import (
 )
 from countersign.features.undo.history.kinds import CLAIMS
 from countersign.kube.errors import CountersignError
+from countersign.presentation.text import Caution
 
 
 def gather_selection(context: Context, history_filter: HistoryFilter) -> Selection:
@@ -42,7 +42,7 @@ def gather_selection(context: Context, history_filter: HistoryFilter) -> Selecti
     selection = add_causes(context, history_filter, selection)
     for warning in (*selection.warnings, explain_unselected_deletions(history_filter, selection)):
         if warning:
-            terminal.print_line(style_yellow(warning))
+            terminal.print_line(Caution(warning))
     if selection.causes:
         selection = _wait_for_cascades(context, selection)
     return selection._replace(names=frozenset(history_filter.names))

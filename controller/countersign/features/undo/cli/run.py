@@ -13,7 +13,7 @@ from countersign.cli.cluster.kubectl import KubectlClient, run_concurrently
 from countersign.cli.console.interrupts import defer_interrupt
 from countersign.cli.console.open_access import print_open_access
 from countersign.cli.console.printed_commands import format_command
-from countersign.cli.console.terminal import Terminal, style_yellow
+from countersign.cli.console.terminal import Terminal
 from countersign.features.undo.cli.apply.applier import apply_plan
 from countersign.features.undo.cli.apply.foresight import skip_infeasible_steps
 from countersign.features.undo.cli.apply.journal import UndoJournal
@@ -74,6 +74,7 @@ from countersign.features.undo.cli.verify.verdict import FindingReason, UndoFind
 from countersign.features.undo.cli.waiting import wait_for_blockers
 from countersign.features.undo.history.entry import ObjectLocation
 from countersign.kube.errors import CountersignError
+from countersign.presentation.text import Caution
 
 
 class _Outcome(NamedTuple):
@@ -327,4 +328,4 @@ def _print_unfinished_steps(
 def _warn(terminal: Terminal, *warnings: str) -> None:
     for warning in warnings:
         if warning:
-            terminal.print_line(style_yellow(warning))
+            terminal.print_line(Caution(warning))

@@ -15,9 +15,11 @@ from countersign.api.retained_volumes import Volume, parse_volume
 from countersign.cli.arguments import build_command_parser, build_kubectl
 from countersign.cli.cluster.kubectl import KubectlClient, KubectlError, list_objects
 from countersign.cli.console.confirmation import require_confirmation
-from countersign.cli.console.terminal import Terminal, style_bold, style_red
+from countersign.cli.console.layout import print_table
+from countersign.cli.console.terminal import Terminal
 from countersign.features.undo.cli.dialog import explain_permission_errors
 from countersign.kube.document import get_name, get_string, get_uid, is_terminating
+from countersign.presentation.text import Alert, Strong
 
 _EXAMPLES: Final = """\
   {program} unretain    after an uninstallation"""
@@ -63,8 +65,9 @@ def unretain_bound_volumes(cluster: KubectlClient, terminal: Terminal, *, yes: b
     if not bound:
         terminal.print_line("No bound volume is retained by retainVolumes: Always.")
         return 0
-    terminal.print_line(style_bold("Give these volumes their reclaim policy back"))
-    terminal.print_table(
+    terminal.print_line(Strong("Give these volumes their reclaim policy back"))
+    print_table(
+        terminal,
         ("VOLUME", "PVC", "POLICY"),
         [(volume.name, volume.namespaced_pvc_name, volume.original_policy) for volume in bound],
     )
@@ -79,7 +82,7 @@ def unretain_bound_volumes(cluster: KubectlClient, terminal: Terminal, *, yes: b
             if error.is_rbac_denial:
                 raise
             failures += 1
-            terminal.print_lines(style_red(f"Not changed: {volume.name}."), f" {error}")
+            terminal.print_lines(Alert(f"Not changed: {volume.name}."), f" {error}")
     terminal.print_line(f"Volumes with their own reclaim policy again: {len(bound) - failures}.")
     if failures:
         terminal.print_line("Fix the errors above, then run the same command again.")

@@ -27,6 +27,7 @@ from countersign.features.undo.volumes.store import RetentionStore, run_in_batch
 from countersign.kube.api import Api, Clock
 from countersign.kube.document import JsonObject, get_name, get_uid, is_terminating
 from countersign.kube.errors import CannotDecideError
+from countersign.kube.words import truncate_list
 from countersign.operator.reports import StatusReport
 from countersign.operator.status import StatusWriter
 from countersign.presentation.printable import sanitize_line
@@ -187,10 +188,10 @@ class LossReportReconciler:
         request = snapshot.requests.get(record.name)
         if request and (lost or unnamed):
             await self._add_losses_to_status(
-                request, [*_truncate_names(lost, _MAX_LOSSES_IN_STATUS), *unnamed]
+                request, [*truncate_list(lost, _MAX_LOSSES_IN_STATUS, "objects"), *unnamed]
             )
         await self._store.record_lost_object_names(
-            record, [*_truncate_names(lost, _MAX_LOSSES_IN_RECORD), *unnamed]
+            record, [*truncate_list(lost, _MAX_LOSSES_IN_RECORD, "objects"), *unnamed]
         )
 
     async def _fetch_entries_of_deleted_objects(self, record: DeletionRecord) -> list[HistoryEntry]:
@@ -231,8 +232,3 @@ def _select_deletions_without_body(
         for entry in entries
         if record.scope.includes_history_entry(entry) and entry.uid not in restorable
     ]
-
-
-def _truncate_names(names: Sequence[str], limit: int) -> list[str]:
-    more = [f"and {len(names) - limit} more objects"] if len(names) > limit else []
-    return [*names[:limit], *more]

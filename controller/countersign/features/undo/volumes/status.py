@@ -41,7 +41,7 @@ from countersign.features.undo.history.kinds import (
 from countersign.kube.api import METADATA_ONLY, Api, ApiError
 from countersign.kube.document import JsonObject, get_list, get_mapping, get_name, get_uid
 from countersign.kube.errors import ForbiddenKindError
-from countersign.kube.words import format_truncated_list
+from countersign.kube.words import format_truncated_list, truncate_list
 
 _log: Final = logging.getLogger(__name__)
 
@@ -138,9 +138,7 @@ async def _describe_pods_without_controller(api: Api, namespace: str) -> list[st
             owners = get_list(pod, "metadata", "ownerReferences")
             if not any(owner.get("controller") for owner in owners):
                 pods.append(f"Pod {get_name(pod)}{NO_CONTROLLER}")
-    if len(pods) <= _MAX_LISTED_NAMES:
-        return pods
-    return [*pods[:_MAX_LISTED_NAMES], f"and {len(pods) - _MAX_LISTED_NAMES} more such Pods"]
+    return truncate_list(pods, _MAX_LISTED_NAMES, "such Pods")
 
 
 async def _describe_run_once_objects(api: Api, namespace: str) -> list[str]:

@@ -9,7 +9,6 @@ from threading import Lock
 from typing import Final
 
 from countersign.cli.cluster.kubectl import KubectlError
-from countersign.cli.console.terminal import style_yellow
 from countersign.features.undo.cli.context import Context
 from countersign.features.undo.cli.plan.step import UndoStep
 from countersign.features.undo.cli.read.dependents import identify_owner, read_owner
@@ -22,6 +21,7 @@ from countersign.kube.document import (
     get_uid,
     is_terminating,
 )
+from countersign.presentation.text import Caution
 
 _SHORT_LIVED: Final = ("Pod", "Job.batch")
 
@@ -99,5 +99,5 @@ class Owners:
                     f"Warning: the owner {kind} {name} cannot be read, "
                     f"so its objects are restored without it: {error}"
                 )
-                self._context.terminal.print_line(style_yellow(warning))
+                self._context.terminal.print_line(Caution(warning))
         return self._namesakes[key]

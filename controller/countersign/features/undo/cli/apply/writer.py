@@ -15,7 +15,6 @@ from typing import Final
 
 from countersign.api.names import RBAC
 from countersign.cli.cluster.kubectl import KubectlError, run_concurrently
-from countersign.cli.console.terminal import style_red, style_yellow
 from countersign.features.undo.cli.apply.documents import (
     build_creation,
     build_update,
@@ -56,6 +55,7 @@ from countersign.kube.document import (
     is_terminating,
 )
 from countersign.kube.words import format_truncated_list
+from countersign.presentation.text import Alert, Caution
 
 _BATCH_SIZE: Final = 100
 _MAX_LISTED: Final = 5
@@ -170,7 +170,7 @@ class Writer:
     def report_unfinished_replacements(self) -> None:
         for place in sorted(self.replacements.missing):
             line = f"Deleted for its replacement, and not created again: {place.display_name}."
-            self._terminal.print_line(style_red(line))
+            self._terminal.print_line(Alert(line))
 
     def record_creations(self) -> None:
         """Records the created objects in the history, once, so that this undo can be reversed."""
@@ -188,7 +188,7 @@ class Writer:
                 f"Warning: reversing this undo might not delete {_name_objects(unrecorded)}: "
                 f"{self._journal.fault}."
             )
-            self._terminal.print_line(style_yellow(warning))
+            self._terminal.print_line(Caution(warning))
 
     def hand_over_objects(self) -> None:
         """Gives the written objects back to their owners and field managers."""
@@ -223,7 +223,7 @@ class Writer:
                     f"the current version of {step.place.display_name}, "
                     f"so this step cannot be reversed: {self._journal.fault}."
                 )
-                self._terminal.print_line(style_yellow(warning))
+                self._terminal.print_line(Caution(warning))
         return self.drop_failed(steps)
 
     def _apply_step(self, step: UndoStep, attempts: int = MAX_ATTEMPTS) -> None:
@@ -401,7 +401,7 @@ class Writer:
                     f"Restored {step.place.display_name}, but not its field managers. "
                     "If server-side apply reports a conflict, run the same command again."
                 )
-                self._terminal.print_lines(style_yellow(warning), f" {error}")
+                self._terminal.print_lines(Caution(warning), f" {error}")
 
     def _has_failed_owner(self, step: UndoStep) -> bool:
         return any(place in self.failed for place in self._owners.list_places(step))

@@ -21,7 +21,7 @@ from itertools import chain
 from typing import Final
 
 from countersign.cli.cluster.kubectl import KubectlClient, run_concurrently
-from countersign.cli.console.terminal import Terminal, style_yellow
+from countersign.cli.console.terminal import Terminal
 from countersign.features.undo.cli.context import Context, UndoOptions
 from countersign.features.undo.cli.listing.accidents import choose_accidents
 from countersign.features.undo.cli.listing.folding import Accident, fold_accidents
@@ -74,6 +74,7 @@ from countersign.features.undo.history.kinds import CLAIMS, DEFINITIONS
 from countersign.kube.document import JsonObject
 from countersign.kube.times import render_time
 from countersign.kube.words import format_truncated_list
+from countersign.presentation.text import Caution
 
 _MAX_ACCIDENTS: Final = 30
 _MAX_RELEASES: Final = 2
@@ -123,9 +124,9 @@ def print_restorable_deletions(
     rows = _add_records(facts, history, rows, open_records, volumes.by_name)
     print_deletion_list(terminal, add_states(reader, history, rows), now, has_more=has_more)
     if reader.store.is_turned_off:
-        terminal.print_line(style_yellow(HISTORY_OFF))
+        terminal.print_line(Caution(HISTORY_OFF))
     for warning in mention_gaps(context, HistoryFilter()):
-        terminal.print_line(style_yellow(warning))
+        terminal.print_line(Caution(warning))
 
 
 def _add_records(

@@ -23,8 +23,7 @@ from countersign.features.undo.cli.read.live import try_reading_live_objects
 from countersign.features.undo.cli.read.presence import Unreadable, is_alive
 from countersign.features.undo.history.entry import HistoryEntry
 from countersign.kube.times import render_time
-from countersign.kube.words import format_truncated_list
-from countersign.presentation.text import format_count
+from countersign.kube.words import format_count, format_truncated_list
 
 
 def merge_wide_accidents(

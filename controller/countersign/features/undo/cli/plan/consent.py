@@ -19,7 +19,6 @@ from typing import Final
 from countersign.api.names import ANNOTATION_CREATED_BY, PERSON_PREFIX
 from countersign.cli.console.confirmation import require_confirmation
 from countersign.cli.console.printed_commands import format_command, format_kubectl
-from countersign.cli.console.terminal import style_yellow
 from countersign.features.undo.cli.context import Context
 from countersign.features.undo.cli.plan.consent_facts import describe_privileged_steps
 from countersign.features.undo.cli.plan.grants import GrantChecker
@@ -39,6 +38,7 @@ from countersign.kube.errors import CountersignError
 from countersign.kube.times import parse_optional_time, parse_time
 from countersign.kube.words import format_truncated_list
 from countersign.presentation.change_requests import format_short_duration
+from countersign.presentation.text import Caution
 
 _MAX_LISTED: Final = 5
 
@@ -73,7 +73,7 @@ def _ask_about_object(context: Context, step: UndoStep, name: str, harm: str) ->
     """Prints the harm that the step may do, and returns whether the user accepts it."""
     terminal = context.terminal
     place = step.place
-    terminal.print_line(style_yellow(f"{name} needs your consent, because {harm}."))
+    terminal.print_line(Caution(f"{name} needs your consent, because {harm}."))
     for line in step.question_values:
         terminal.print_line(f"  {line}")
     changes = [change.entry.name for change in step.changes]
@@ -116,7 +116,7 @@ def _confirm_possible_operators(context: Context, plan: Plan) -> Plan:
         "and you lack the permission to check that. "
         f"Their operator would delete their data, and it may be among these: {names}."
     )
-    context.terminal.print_line(style_yellow(warning))
+    context.terminal.print_line(Caution(warning))
     try:
         require_confirmation(context.terminal, "Start them anyway?", "--finish-deletions")
     except CountersignError:
@@ -172,11 +172,11 @@ def _show_privileged_steps(context: Context, plan: Plan) -> dict[ObjectLocation,
         warnings.append(f"Warning: undo cannot tell which objects are privileged: {error}")
     if privileged:
         heading = "This undo uses your permissions to write privileged objects:"
-        context.terminal.print_line(style_yellow(heading))
+        context.terminal.print_line(Caution(heading))
         for line in describe_privileged_steps(plan, privileged):
             context.terminal.print_line(f"  {line}")
     for warning in (*warnings, *grants.describe_privileged_workloads()):
-        context.terminal.print_line(style_yellow(warning))
+        context.terminal.print_line(Caution(warning))
     return privileged
 
 
@@ -231,7 +231,7 @@ def _confirm_recreated_namespace(
     older = [step for step in steps if _is_from_other_namespace(step, namespace)]
     if not older:
         return []
-    context.terminal.print_line(style_yellow(_describe_new_namespace(namespace, context.now)))
+    context.terminal.print_line(Caution(_describe_new_namespace(namespace, context.now)))
     # The Namespace's own step is skipped too, or it would be recorded as created by `undo`.
     namespace_steps = [step for step in steps if not step.place.namespace]
     finishing = [step for step in namespace_steps if step.action is UndoAction.FINISH]
@@ -265,7 +265,7 @@ def _confirm_mixed_namespaces(
         "These objects are from another one than the rest, "
         f"which may have been another team's: {names}."
     )
-    context.terminal.print_line(style_yellow(warning))
+    context.terminal.print_line(Caution(warning))
     skipped = [step.skip(NoteReason.OTHER_NAMESPACE.of()) for step in others]
     question = (
         "Everyone with access to the restored namespace will be able to read their data. "

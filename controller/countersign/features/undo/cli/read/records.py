@@ -11,7 +11,7 @@ from typing import NamedTuple
 from countersign.api.names import LABEL_KEPT
 from countersign.cli.cluster.kubectl import KubectlClient, KubectlError, run_concurrently
 from countersign.cli.cluster.remedies import NOT_INSTALLED
-from countersign.cli.console.terminal import Terminal, style_yellow
+from countersign.cli.console.terminal import Terminal
 from countersign.features.undo.cli.read.live import (
     get_existing_objects,
     get_object_or_empty,
@@ -29,6 +29,7 @@ from countersign.features.undo.volumes.record import (
 from countersign.kube.document import JsonObject, get_name
 from countersign.kube.errors import CountersignError
 from countersign.kube.owner import get_operator_namespace
+from countersign.presentation.text import Caution
 
 __all__ = ["DeletionRecord", "RecordKind", "RecordedVolume"]
 
@@ -53,7 +54,7 @@ def list_deletion_records(
                     f"Warning: skipped the malformed retention record {name}: {error}. "
                     "Its volumes stay retained until you repair that ConfigMap."
                 )
-                terminal.print_line(style_yellow(warning))
+                terminal.print_line(Caution(warning))
     return sorted(records, key=lambda record: record.approved, reverse=True)
 
 

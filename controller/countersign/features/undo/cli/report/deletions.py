@@ -9,6 +9,7 @@ from datetime import datetime
 from typing import Final, NamedTuple
 
 from countersign.api.quantity import parse_quantity_bytes
+from countersign.cli.console.layout import print_table
 from countersign.cli.console.printed_commands import format_command
 from countersign.cli.console.terminal import Terminal
 from countersign.features.undo.cli.read.claims import get_release_time
@@ -16,10 +17,9 @@ from countersign.features.undo.cli.read.records import DeletionRecord, RecordedV
 from countersign.features.undo.history.entry import DELETE, HistoryEntry, ObjectLocation
 from countersign.features.undo.volumes.record import UNKNOWN_REQUESTER
 from countersign.kube.document import JsonObject
-from countersign.kube.words import format_truncated_list
+from countersign.kube.words import format_count, format_truncated_list
 from countersign.presentation.change_requests import format_short_duration
 from countersign.presentation.recoverability import format_size
-from countersign.presentation.text import format_count
 
 NOT_RECORDED: Final = "(not recorded)"
 _MAX_USERS: Final = 2
@@ -76,7 +76,7 @@ def print_deletion_list(
         )
         for row in rows
     ]
-    terminal.print_table(("DELETED", "BY", "WHAT", "TIME LEFT", "COMMAND"), cells)
+    print_table(terminal, ("DELETED", "BY", "WHAT", "TIME LEFT", "COMMAND"), cells)
     if has_more:
         terminal.print_line(
             "This list is incomplete. "

@@ -9,7 +9,7 @@ from datetime import timedelta
 from itertools import groupby
 from typing import Final
 
-from countersign.cli.console.terminal import Terminal, style_green, style_yellow
+from countersign.cli.console.terminal import Terminal
 from countersign.features.undo.cli.dialog import drop_impersonation
 from countersign.features.undo.cli.plan.notes import Rerun
 from countersign.features.undo.cli.plan.planner import Plan
@@ -22,6 +22,7 @@ from countersign.features.undo.cli.verify.verdict import (
 )
 from countersign.kube.durations import render_duration
 from countersign.kube.words import format_truncated_list
+from countersign.presentation.text import Caution, Success
 
 _MAX_LISTED: Final = 3
 
@@ -40,7 +41,7 @@ def print_findings(terminal: Terminal, findings: Sequence[UndoFinding]) -> None:
     for remedy, adjacent in groupby(others, _get_inline_remedy):
         lines += _describe_warnings(list(adjacent), remedy)
     for line in filter(None, lines):
-        terminal.print_line(style_yellow(line))
+        terminal.print_line(Caution(line))
 
 
 def _describe_warnings(findings: Sequence[UndoFinding], remedy: str) -> Iterator[str]:
@@ -69,7 +70,7 @@ def print_who_can_do_more(terminal: Terminal, plan: Plan) -> None:
             "A cluster administrator can undo what you may not, "
             "also after you have undone the rest."
         )
-        terminal.print_line(style_yellow(line))
+        terminal.print_line(Caution(line))
 
 
 def _describe_steps(reason: str, findings: Sequence[UndoFinding]) -> Iterator[str]:
@@ -106,7 +107,7 @@ def print_verdict(
     is_anything_back = verdict.restored or verdict.unchanged
     if selection.kind is SelectionKind.DELETION and is_anything_back and not is_in_doubt:
         target = plan.names.describe(selection.records[0].target)
-        terminal.print_line(style_green(f"{target} is restored."))
+        terminal.print_line(Success(f"{target} is restored."))
     counts = {
         "restored": verdict.restored,
         "deleted": verdict.deleted,
@@ -119,7 +120,7 @@ def print_verdict(
         heading = "Result:"
     elif any(step.writes for step in plan.steps):  # The writes have failed, at least in part.
         heading = "Result: 0 restored,"
-    style = style_yellow if verdict.failures else style_green
+    style = Caution if verdict.failures else Success
     terminal.print_line(style(f"{heading} {_sum_up(counts, verdict)}."))
 
 
@@ -153,7 +154,7 @@ def print_readiness(terminal: Terminal, verdict: UndoVerdict, timeout: timedelta
         summary = "No workload was restored or reverted, so there is none to wait for"
     if unready:
         summary += f", after {render_duration(timeout)}"
-    terminal.print_line(style_yellow(f"{summary}.") if verdict.failures else f"{summary}.")
+    terminal.print_line(Caution(f"{summary}.") if verdict.failures else f"{summary}.")
 
 
 def print_next_steps(
@@ -169,7 +170,7 @@ def print_next_steps(
             heading = "Next"
             if subjects and (has_several_remedies or not rerun):
                 heading = f"Next, for {format_truncated_list(subjects, _MAX_LISTED)}"
-            terminal.print_line(style_yellow(f"{heading}: {remedy}"))
+            terminal.print_line(Caution(f"{heading}: {remedy}"))
             if rerun:
                 command = format_rerun(rerun)
                 if group[0].needs_administrator:

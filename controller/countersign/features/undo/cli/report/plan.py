@@ -10,7 +10,8 @@ from collections.abc import Iterator, Mapping, Sequence
 from datetime import datetime
 from typing import Final, NamedTuple
 
-from countersign.cli.console.terminal import Part, Terminal, style_bold, style_red, style_yellow
+from countersign.cli.console.layout import print_labelled_values, print_table
+from countersign.cli.console.terminal import Terminal
 from countersign.features.undo.cli.plan.notes import NoteReason
 from countersign.features.undo.cli.plan.outages import Outages
 from countersign.features.undo.cli.plan.planner import Plan
@@ -30,9 +31,9 @@ from countersign.features.undo.history.entry import ObjectLocation
 from countersign.features.undo.history.manifests import describe_role_binding
 from countersign.kube.document import JsonObject, get_string
 from countersign.kube.times import format_time
-from countersign.kube.words import format_truncated_list
+from countersign.kube.words import format_count, format_truncated_list
 from countersign.presentation.request_view import RequestView
-from countersign.presentation.text import format_count
+from countersign.presentation.text import Alert, Caution, Fact, Strong, make_titled_fact
 
 _JOIN_NOTES: Final = {
     JoinReason.IN_HELM_UPGRADE: "it is part of the same Helm upgrade",
@@ -46,7 +47,6 @@ _DELETE_YOURSELF: Final = "delete yourself"
 _HIGHLIGHTED: Final = (UndoAction.STAYS.value, _STOP, _DELETE_YOURSELF)
 _MAX_ROWS: Final = 30
 _MAX_LISTED: Final = 5
-_Row = tuple[str, Sequence[Part]]
 
 
 class _Item(NamedTuple):
@@ -84,9 +84,9 @@ def print_plan(terminal: Terminal, selection: Selection, plan: Plan, details: Pl
         title = "retained disks"
         if selection.kind is SelectionKind.DELETION:
             title = selection.records[0].target_description
-        terminal.print_line(style_bold(f"Restore {title}"))
-        summary = _summarize(selection, plan, details)
-        terminal.print_titled_rows([*summary, ("Notes", list(_group_notes(items)))])
+        terminal.print_line(Strong(f"Restore {title}"))
+        notes = make_titled_fact("Notes", *_group_notes(items))
+        print_labelled_values(terminal, [*_summarize(selection, plan, details), notes])
     elif items:
         _print_table(terminal, items, is_dry_run=details.is_dry_run)
     if suggestion := suggest_diffs(plan.steps):
@@ -97,7 +97,7 @@ def print_plan(terminal: Terminal, selection: Selection, plan: Plan, details: Pl
             "If a GitOps tool has pruned these objects, "
             "revert the commit first, or it prunes them again."
         )
-        terminal.print_line(style_yellow(warning))
+        terminal.print_line(Caution(warning))
 
 
 def _print_table(terminal: Terminal, items: Sequence[_Item], *, is_dry_run: bool) -> None:
@@ -105,9 +105,10 @@ def _print_table(terminal: Terminal, items: Sequence[_Item], *, is_dry_run: bool
     counted = [item for item in items if is_long and item.plain_restore]
     listed = [item for item in items if not (is_long and item.plain_restore)]
     rows = _build_rows([*_count_by_namespace(counted), *listed])
-    terminal.print_table(("PLAN", "OBJECT", "NOTE"), list(rows))
+    print_table(terminal, ("PLAN", "OBJECT", "NOTE"), rows)
     if counted:
-        terminal.print_titled_rows([("Notes", list(_group_notes(counted, _MAX_LISTED)))])
+        notes = make_titled_fact("Notes", *_group_notes(counted, _MAX_LISTED))
+        print_labelled_values(terminal, [notes])
         terminal.print_line("To list every object, add --dry-run.")
 
 
@@ -166,11 +167,11 @@ def _count_by_namespace(items: Sequence[_Item]) -> Iterator[_Item]:
         yield _Item(UndoAction.RESTORE.value, subject, note)
 
 
-def _build_rows(items: Sequence[_Item]) -> Iterator[Sequence[Part]]:
+def _build_rows(items: Sequence[_Item]) -> Iterator[Sequence[str]]:
     previous = ""
     for action, name, note, _ in items:
         yield (
-            style_yellow(action) if action in _HIGHLIGHTED else action,
+            Caution(action) if action in _HIGHLIGHTED else action,
             name,
             "likewise" if note and note == previous else note,
         )
@@ -188,25 +189,31 @@ def _group_notes(items: Sequence[_Item], limit: int = sys.maxsize) -> Iterator[s
         yield f"{format_truncated_list(names, limit)}: {note}"
 
 
-def _summarize(selection: Selection, plan: Plan, details: PlanDetails) -> Iterator[_Row]:
+def _summarize(selection: Selection, plan: Plan, details: PlanDetails) -> Iterator[Fact]:
     """Yields the titled rows that describe the deletion or the disks that the user has named."""
     record = selection.records[0]
     if selection.kind is not SelectionKind.DISKS:
         entries = [change.entry for change in plan.changes]
         age = describe_time_since_deletion(record, entries, details.volumes, details.now)
-        yield "Deleted", [f"{age} by {name_deleter(record, entries)}"]
-        yield "Approved by", [describe_approvers(record)]
+        yield make_titled_fact("Deleted", f"{age} by {name_deleter(record, entries)}")
+        yield make_titled_fact("Approved by", describe_approvers(record))
     contents = [step for step in plan.steps if not _find_separate_deleter(step, selection)]
     lines = _list_contents(selection.records, contents)
     added = [step for step in plan.steps if step.writes and _find_separate_deleter(step, selection)]
     if added:
         lines.append(f"{format_count(len(added), 'object')} from other deletions (see below)")
     is_refused = not plan.has_work and any(step.obstacles for step in plan.steps)
-    yield "Restores", ["nothing (see below)"] if is_refused else lines
+    if is_refused:
+        lines = ["nothing (see below)"]
+    yield make_titled_fact("Restores", *lines)
     if selection.kind is SelectionKind.DISKS:
-        yield "Not included", [style_yellow("everything else, such as workloads and Secrets")]
-    yield "Not restorable", [style_red(kind) for kind in record.kinds_not_copied]
-    yield "Retained until", [format_time(min(selected.until for selected in selection.records))]
+        yield make_titled_fact(
+            "Not included", Caution("everything else, such as workloads and Secrets")
+        )
+    yield make_titled_fact("Not restorable", *map(Alert, record.kinds_not_copied))
+    yield make_titled_fact(
+        "Retained until", format_time(min(selected.until for selected in selection.records))
+    )
 
 
 def _list_contents(records: Sequence[DeletionRecord], steps: Sequence[UndoStep]) -> list[str]:
