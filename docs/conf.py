@@ -23,7 +23,6 @@ include_patterns = [
     "docs/**.md",
     "deploy/skills/**.md",
     "tests/README.md",
-    "tests/compatibility/earlier-builds.md",
 ]
 exclude_patterns = [".*", "build", "charts", "controller"]
 root_doc = "docs/README"

@@ -26,10 +26,8 @@ jobs:
     strategy:
       fail-fast: false
       matrix:
-        # The node images of the release notes of kind v0.33.0, and for 1.33 of v0.31.0, the last ones that have it.
+        # The node images of the release notes of kind v0.33.0.
         include:
-          - version: "1.33"
-            node: kindest/node:v1.33.7@sha256:d26ef333bdb2cbe9862a0f7c3803ecc7b4303d8cea8e814b481b09949d353040
           - version: "1.34"
             node: kindest/node:v1.34.11@sha256:44e222ee2132dab25ff87301682f89eb82c7880ea3a1bf543bfe9708fd08d67d
           - version: "1.35"

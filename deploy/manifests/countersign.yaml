@@ -181,7 +181,7 @@ metadata:
 # Countersign's pods mount the token explicitly, so that no other pod with this ServiceAccount gets one by accident.
 automountServiceAccountToken: false
 ---
-# This role owns the webhook configuration of the same name, so a rollback to a chart without a history deletes both.
+# This role owns the webhook configuration of the same name.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata:
@@ -463,7 +463,6 @@ rules:
   resourceNames:
   - countersign-agent-tokens
   - countersign-agents
-  - countersign-agents-borrowing
   - countersign-agents-escalation
   - countersign-agents-credentials
   - countersign-agents-data
@@ -471,18 +470,10 @@ rules:
   - countersign-controllers
   - countersign-guards
   - countersign-guards-2
-  - countersign-protected-metadata
   - countersign-kept
-  - countersign-last-reviewers
   - countersign-leaving
-  - countersign-makers
   - countersign-records
   - countersign-suspended
-  verbs: [patch, delete]
-# Earlier versions created some of these, and the operator deletes them.
-- apiGroups: [admissionregistration.k8s.io]
-  resources: [validatingadmissionpolicybindings]
-  resourceNames: [countersign-agents-borrowing-1, countersign-agents-data-1, countersign-agents-escalation-1, countersign-makers-1]
   verbs: [patch, delete]
 # The hardened profile's policies. The operator deletes them in the standard profile.
 - apiGroups: [admissionregistration.k8s.io]
@@ -490,14 +481,6 @@ rules:
   resourceNames:
   - countersign-hardened-definitions
   - countersign-hardened-emptying
-  verbs: [patch, delete]
-- apiGroups: [admissionregistration.k8s.io]
-  resources: [mutatingadmissionpolicies, mutatingadmissionpolicybindings]
-  resourceNames: [countersign-makers, countersign-makers-people, countersign-marks]
-  verbs: [patch, delete]
-- apiGroups: [admissionregistration.k8s.io]
-  resources: [mutatingadmissionpolicybindings]
-  resourceNames: [countersign-makers-1]
   verbs: [patch, delete]
 # To see that a target is gone.
 - apiGroups: [apps]
@@ -588,13 +571,12 @@ rules:
   - validatingadmissionpolicybindings
   - mutatingadmissionpolicies
   - mutatingadmissionpolicybindings
-  resourceNames:
-  - countersign-label
-  - countersign-label-1
-  - countersign-label-2
-  - countersign-label-3
-  - countersign-label-4
-  - countersign-label-5
+  resourceNames: [countersign-label]
+  verbs: [patch, delete]
+# The previous release has these, and the operator deletes them after the upgrade. Remove this rule in the next release.
+- apiGroups: [admissionregistration.k8s.io]
+  resources: [validatingadmissionpolicies, validatingadmissionpolicybindings]
+  resourceNames: [countersign-label-3, countersign-protected-metadata]
   verbs: [patch, delete]
 - apiGroups: [rbac.authorization.k8s.io]
   resources: [clusterroles]
@@ -1070,6 +1052,7 @@ metadata:
     helm.sh/chart: countersign-0.1.0
   annotations:
     kube-countersign.dev/history: "on"
+    # Without this, the previous release's plugin reports an unknown period. Remove it in the next release.
     kube-countersign.dev/coverage: "true"
 roleRef: {apiGroup: rbac.authorization.k8s.io, kind: ClusterRole, name: countersign-history}
 subjects:

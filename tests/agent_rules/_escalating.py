@@ -1,7 +1,9 @@
 """Builds an agent's requests, and evaluates the compiled agent rules against them."""
 
 from dataclasses import replace
+from unittest import mock
 
+from countersign.agent_rules import match_conditions
 from countersign.api.names import LABEL_AGENT
 from countersign.rbac.privileged_accounts import (
     BASELINE_PRIVILEGED_ACCOUNTS,
@@ -39,11 +41,18 @@ def build_labelled_request(operation, resource, new=None, old=None, **more):
     return asking(operation, resource, new, old, **more)
 
 
+def without_room_for_rules():
+    """In this block, the agents do not fit into a webhook entry, so policies enforce their rules."""
+    return mock.patch.object(match_conditions, "_MAX_AGENT_CEL_LENGTH", 0)
+
+
+with without_room_for_rules():
+    _CROWDED = compile_admission_objects(SITE, IDENTITIES, (DEFAULT,), privileged=PRIVILEGED)
 POLICIES_ONLY = [
+    _CROWDED,
     compile_admission_objects(
-        replace(SITE, **{why: True}), IDENTITIES, (DEFAULT,), privileged=PRIVILEGED
-    )
-    for why in ("older_webhooks", "may_hibernate")
+        replace(SITE, may_hibernate=True), IDENTITIES, (DEFAULT,), privileged=PRIVILEGED
+    ),
 ]
 """The admission objects of clusters in which policies enforce the agent rules, and not the webhook."""
 
@@ -56,8 +65,7 @@ def assert_denied_everywhere(request, *words, built=ALL):
     only that one is checked. A request that requires approval counts as denied.
     """
     hardened.assert_denied(request, *words, built=built)
-    # A webhook of a release without the agent rules reads the pod itself, so no policy denies that
-    # request.
+    # Only the webhook can read the pod, so no policy denies that request.
     if built is ALL and (request.operation != "CONNECT" or not request.read):
         for each in POLICIES_ONLY:
             hardened.assert_denied(request, built=each)

@@ -16,6 +16,7 @@ from countersign.presentation.facts import list_key_facts_for_reviewer
 from countersign.presentation.request_view import parse_change_request_view
 from tests.agent_rules._approved_access import MAIN, grant_permission
 from tests.agent_rules._cloud_steps import STEPS, build_request, send_to_webhook
+from tests.agent_rules._escalating import without_room_for_rules
 from tests.policies._hardened import ALICE, DEFAULT, GARDENER, IDENTITIES, KIRO, SITE
 from tests.support.admission import collect_denials, list_called_rule_webhooks
 from tests.support.agent_rules import compile_admission_objects
@@ -184,9 +185,8 @@ def test_cloud_account_use_calls_the_webhook_once_for_users_who_need_approval(bu
         assert bool(list_called_rule_webhooks(built, replace(build_use("app"), user=who))) is (
             build_use is build_exec_request
         )
-    said = collect_denials(
-        compile_with_cloud_account(replace(SITE, older_webhooks=True)), build_use()
-    )
+    with without_room_for_rules():
+        said = collect_denials(compile_with_cloud_account(), build_use())
     assert said
     assert "ERROR" not in str(said)
 

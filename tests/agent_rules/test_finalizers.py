@@ -151,10 +151,3 @@ def test_controllers_updates_pass_however_many_agents_there_are():
     assert len([hook for hook in built[-1].body["webhooks"] if "finalizers" in hook["name"]]) > 1
     for user, calls in ((KIRO, 1), (f"system:serviceaccount:ns:{1999:060}", 1), (DEPLOYER, 0)):
         assert len(list_called_webhooks(built[-1], write(HELD, PLAIN, user=user))) == calls
-
-
-def test_rule_holds_while_a_webhook_pod_seems_to_be_outdated():
-    """A pod seems so for ever if another webhook has dropped its annotation."""
-    site = replace(SITE, custom_groups=GROUPS, older_webhooks=True)
-    built = compile_admission_objects(site, IDENTITIES, (DEFAULT,))
-    assert list_called_webhooks(built[-1], write(HELD, PLAIN)) == ["agents-finalizers-0"]

@@ -11,7 +11,7 @@ from countersign.api.built_in_groups import BUILT_IN_GROUPS
 from countersign.api.data_owners import GITOPS_KINDS, ObservedOwners
 from countersign.api.types import GroupResource
 from countersign.policies.agent_label import list_kinds_that_get_agent_label
-from tests.agent_rules._escalating import PRIVILEGED
+from tests.agent_rules._escalating import PRIVILEGED, without_room_for_rules
 from tests.policies._hardened import DEFAULT, IDENTITIES, SITE, build_object, build_request
 from tests.support.admission import collect_denials, list_called_rule_webhooks
 from tests.support.agent_rules import compile_admission_objects
@@ -22,9 +22,10 @@ OWNER = GroupResource("example.com", "databases")
 ENVIRONMENT = replace(DEFAULT, resources=(LISTED,), cloud_accounts=(DEPLOYER,))
 CONFIG = replace(SITE, observed=ObservedOwners(kinds=frozenset({OWNER})))
 BUILT = compile_admission_objects(CONFIG, IDENTITIES, (ENVIRONMENT,), privileged=PRIVILEGED)
-WITHOUT_WEBHOOK = compile_admission_objects(
-    replace(CONFIG, older_webhooks=True), IDENTITIES, (ENVIRONMENT,), privileged=PRIVILEGED
-)
+with without_room_for_rules():
+    WITHOUT_WEBHOOK = compile_admission_objects(
+        CONFIG, IDENTITIES, (ENVIRONMENT,), privileged=PRIVILEGED
+    )
 LABELLED_KINDS = list_kinds_that_get_agent_label(CONFIG, (ENVIRONMENT,))
 CUSTOM_KINDS = sorted(
     {each for each in LABELLED_KINDS if each.group not in BUILT_IN_GROUPS}, key=str

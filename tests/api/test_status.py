@@ -18,7 +18,6 @@ from countersign.api.status import (
 )
 from countersign.api.status_types import Cause, Loss, LossKind, LossList, ReportedBypass
 from countersign.api.suspension import (
-    describe_suspension_for_earlier_plugins,
     is_suspension_enforced,
 )
 from countersign.api.types import Suspension
@@ -85,14 +84,6 @@ def test_structured_retention_fields_preserve_names_that_the_status_text_truncat
     )
 
 
-def test_status_text_changed_by_an_older_operator_overrides_stale_retention_fields():
-    promised = build_retention_status_fields(Retention(span="7d", objects="a copy of it"))
-    assert not read_retention_from_status(
-        {**promised, "kept": f"No longer kept since {TIME}."}
-    ).restorable_items
-    assert not read_retention_from_status({**promised, "kept": ""}).restorable_items
-
-
 @pytest.mark.parametrize("sentence", ["Archived: all.", "Kept until 2026-13-45: a copy of it."])
 def test_unrecognised_retention_text_is_not_read_as_meaning_that_data_is_restorable(sentence):
     assert read_retention_from_status({"kept": f"{sentence} Lost for good: a."}) == Retention(
@@ -150,7 +141,8 @@ def test_bypass_status_fields_list_all_namespaces_even_if_the_status_text_omits_
     )
     assert read_bypasses_from_status(status)[0].namespaces == tuple("abcd")
     assert read_bypasses_from_status({"bypasses": status["bypasses"]})[0].namespaces == tuple("abc")
-    assert read_bypasses_from_status({**status, "bypasses": []}) == []
+    reworded = {**status, "bypasses": ["in other words"]}
+    assert read_bypasses_from_status(reworded) == read_bypasses_from_status(status)
 
 
 @pytest.mark.parametrize(
@@ -181,18 +173,19 @@ def test_default_pending_status_is_not_mistaken_for_one_written_by_the_operator(
 
 
 def test_agent_suspension_counts_as_enforced_only_if_the_status_names_that_same_suspension():
-    earlier, current = Suspension("1a", "bob", NOW), Suspension("2b", "carol", NOW)
+    suspension = Suspension("2b", "carol", NOW)
 
-    def status(state="True", about=earlier, **fields):
-        message = sentences.render_suspension_enforced_message(
-            describe_suspension_for_earlier_plugins(about)
-        )
-        return {
-            "conditions": [{"type": "Suspended", "status": state, "message": message}],
-            **fields,
-        }
+    def is_enforced(state, **fields):
+        status = {"conditions": [{"type": "Suspended", "status": state}], **fields}
+        return is_suspension_enforced(status, suspension)
 
-    assert is_suspension_enforced(status(enforcedSuspension="2b"), current)
-    assert is_suspension_enforced(status(about=current), current)
-    assert not is_suspension_enforced(status(enforcedSuspension="1a"), current)
-    assert not is_suspension_enforced(status("False", current, enforcedSuspension="2b"), current)
+    assert is_enforced("True", enforcedSuspension="2b")
+    assert not is_enforced("True", enforcedSuspension="1a")
+    assert not is_enforced("True")
+    assert not is_enforced("False", enforcedSuspension="2b")
+
+
+def test_retention_is_read_from_its_fields_however_the_sentence_is_worded():
+    retention = Retention(span="7d", objects="a copy of it")
+    status = {**build_retention_status_fields(retention), "kept": "Other words."}
+    assert read_retention_from_status(status) == retention

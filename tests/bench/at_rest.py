@@ -11,14 +11,12 @@ from collections import defaultdict
 from collections.abc import Iterator
 from contextlib import contextmanager
 
-from countersign.api.names import AGENT_RULES_PATH, ANNOTATION_ANSWERS
 from countersign.certificates.serving import POLL_SECONDS
 from tests.bench.bystanders import set_always_values
 from tests.controlplane import jsonlines, kubeconfig, people, up
 from tests.controlplane.api import Api, Json, path
 from tests.controlplane.chart import NAMESPACE
 from tests.controlplane.localplane import LocalControlPlane
-from tests.controlplane.objects import deployment
 from tests.controlplane.paths import ROOT, Layout
 from tests.controlplane.progress import Progress
 
@@ -58,13 +56,7 @@ def _start_audited_cluster(layout: Layout, progress: Progress) -> Iterator[None]
         backend.stop("webhook")
         backend.start("webhook", {"COUNTERSIGN_CERTIFICATE_EVERY": f"{POLL_SECONDS:.0f}s"})
         set_always_values(layout)
-        # The webhook runs as a local process. The operator checks its pods only if it has a
-        # Deployment.
-        webhook = deployment("countersign-webhook", replicas=0)
-        template = webhook["spec"]["template"]
-        template["metadata"]["annotations"] = {ANNOTATION_ANSWERS: AGENT_RULES_PATH}
         with Api(kubeconfig.load(layout.kubeconfig)) as admin:
-            admin.create(path("deployments", namespace=NAMESPACE), webhook)
             _add_agents(admin)
         time.sleep(_SETTLE)
         yield

@@ -134,10 +134,6 @@ def _is_namespace_intact(cluster: Cluster, name: str, uid: str) -> bool:
 
 def run_fault_and_undo(fault: Fault, stage: ChaosCluster, progress: Progress) -> FaultResult:
     """Adds deletions of recorded Secrets to the load, and restores them after the fault."""
-    if not fault.records_deletions:
-        row = run_fault_under_load(fault, stage, progress)
-        row.cells[copies.HEADING] = "not tried"
-        return row
     with record_in_new_namespace(stage.cluster) as deleter:
         row = run_fault_under_load(fault, stage, progress, deleter.create_and_delete)
         result = deleter.undo()
@@ -151,8 +147,6 @@ def run_fault_under_load(
     fault: Fault, stage: ChaosCluster, progress: Progress, *more_work: Callable[[LoadClient], None]
 ) -> FaultResult:
     """Injects one fault under load, and waits for full recovery."""
-    if fault.prepare:
-        fault.prepare(stage.cluster)
     ledger = Ledger(touches_server=fault.touches_server)
     whole: float | None = None
     failed = ""

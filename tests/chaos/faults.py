@@ -7,8 +7,6 @@ from functools import partial
 
 import httpx
 
-from countersign.api.names import AGENT_RULES_PATH
-from tests.chaos import earlier
 from tests.chaos.nodes import Nodes, get_condition_statuses
 from tests.controlplane import chart, waiting
 from tests.controlplane.api import ApiError, path
@@ -59,17 +57,13 @@ class Fault:
 
     `gentle` marks planned maintenance, during which the webhook must decide every request. An
     approved deletion may be delayed while the leading operator changes (report.LONGEST_DELAY).
-
-    `records_deletions` is False if the fault installs a version without `recordDeletions`.
     """
 
     name: str
     act: Callable[[ChaosCluster], None]
     gentle: bool = False
     touches_server: bool = False
-    records_deletions: bool = True
     within: float = 60.0
-    prepare: Callable[[Cluster], object] | None = None
 
 
 def _upgrade(stage: ChaosCluster) -> None:
@@ -79,32 +73,6 @@ def _upgrade(stage: ChaosCluster) -> None:
         layout,
         layout.bin / "helm",
         chart.merge_values(chart.load_installed_values(layout), {"requestTTL": "23h"}),
-    )
-
-
-def _downgrade_and_upgrade(stage: ChaosCluster) -> None:
-    def has_agent_rules_webhook() -> bool:
-        return f"{AGENT_RULES_PATH}/" in str(
-            stage.cluster.api.get(path("validatingwebhookconfigurations", "countersign"))
-        )
-
-    earlier.install(stage.cluster)
-    stage.wait_until_healthy()
-    of_old = path("validatingadmissionpolicies", "countersign-agents-borrowing")
-    waiting.until(
-        lambda: stage.cluster.api.exists(of_old),
-        "the earlier operator was to write its guards",
-        timeout=120,
-    )
-    stage.wait_for_operator()
-    stage.cluster.helm(
-        "admin", "rollback", chart.RELEASE, "--namespace", NAMESPACE
-    ).check_returncode()
-    waiting.until(
-        has_agent_rules_webhook,
-        "the webhook was to be asked about the rules again",
-        timeout=180,
-        pause=0.5,
     )
 
 
@@ -180,15 +148,6 @@ def _stop_etcd(stage: ChaosCluster) -> None:
 
 FAULTS = (
     Fault("helm upgrade that changes a value", _upgrade, gentle=True),
-    # This fault is not `gentle`, because the chart of `earlier.COMMIT` removes permissions from pods
-    # that are still running.
-    Fault(
-        "back to an earlier version, and forward again",
-        _downgrade_and_upgrade,
-        records_deletions=False,
-        within=240,
-        prepare=earlier.load_image,
-    ),
     Fault("kubectl rollout restart of both", _restart, gentle=True),
     Fault("kubectl drain of a webhook's node", _drain, gentle=True),
     Fault("one webhook killed", lambda stage: stage.nodes.kill(stage.nodes.pods("webhook")[0])),

@@ -24,7 +24,7 @@ from tests.controlplane import gotoolchain
 from tests.controlplane.binaries import KUBERNETES_VERSION
 from tests.controlplane.progress import Progress
 
-KUBERNETES: Final[Mapping[str, str]] = {"1.33": "v1.33.13", "1.36": KUBERNETES_VERSION}
+KUBERNETES: Final[Mapping[str, str]] = {"1.34": "v1.34.10", "1.36": KUBERNETES_VERSION}
 DEFINITIONS: Final = (
     (
         "github.com/prometheus-operator/prometheus-operator",

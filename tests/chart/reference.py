@@ -22,7 +22,6 @@ CHART: Final = ROOT / "charts" / "countersign"
 VALUES: Final = CHART / "values.yaml"
 SCHEMA: Final = CHART / "values.schema.json"
 PAGE: Final = ROOT / "docs/reference/helm-values.md"
-WITHOUT_EFFECT: Final = CHART / "files" / "without-effect.yaml"
 # Helm passes these values to a dependency. A default for `enabled` would override the parent's tags.
 OF_HELM: Final = frozenset({"enabled", "global"})
 _KEY: Final = re.compile(r"^( *)([A-Za-z][A-Za-z0-9]*):")
@@ -124,18 +123,6 @@ def add_descriptions_and_defaults(schema: Schema, values: list[ChartValue]) -> S
             value.schema.update({"description": value.comment, **default, **rest})
     _add_property_names(schema)
     return schema
-
-
-def allow_deprecated_values(schema: Schema, without_effect: Mapping[str, str]) -> None:
-    """Makes the schema accept the values in files/without-effect.yaml with any content. Released
-    charts had them, and an upgrade carries them over.
-    """
-    for path, instead in without_effect.items():
-        *parents, name = path.split(".")
-        node = schema
-        for parent in parents:
-            node = resolve_ref(node["properties"][parent], schema)
-        node["properties"][name] = {"description": f"Has no effect. {instead}", "deprecated": True}
 
 
 def _add_property_names(node: Any) -> None:
@@ -254,7 +241,6 @@ def main(arguments: list[str]) -> int:
     )
     options = parser.parse_args(arguments)
     text, schema = VALUES.read_text(), json.loads(SCHEMA.read_text())
-    allow_deprecated_values(schema, yaml.safe_load(WITHOUT_EFFECT.read_text()))
     try:
         values = list(
             list_documented_values(

@@ -43,7 +43,7 @@ class Chart:
 
     def objects(self, values: Values = NAMED, *, kubernetes: str = "") -> list[Object]:
         """Returns the objects of an installation, without hooks, for Helm's default Kubernetes
-        version or for one such as "1.33". Raises ValuesRejectedError.
+        version or for one such as "1.34". Raises ValuesRejectedError.
         """
         key = kubernetes + json.dumps(values)
         if key not in self.rendered:

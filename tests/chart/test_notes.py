@@ -11,7 +11,6 @@ import pytest
 import yaml
 
 from countersign.__main__ import main
-from countersign.api.names import MANUAL
 from tests.chart.rendering import CHART, IMAGE, NAMED, VERSION, Chart
 
 
@@ -41,20 +40,6 @@ def test_notes_show_valid_commands_that_register_two_reviewers(
         assert stopped.value.code == 0
         said = capsys.readouterr().out
         assert [flag for flag in words if flag.startswith("--") and flag not in said] == []
-
-
-def test_deprecated_value_is_accepted_and_named_in_the_notes(chart: Chart) -> None:
-    """An upgrade carries over a value that the chart has dropped, such as `noteEvery`, so an error
-    would block the upgrade.
-    """
-    known: dict[str, str] = yaml.safe_load((CHART / "files" / "without-effect.yaml").read_text())
-    assert known
-    for path, instead in known.items():
-        top, _, below = path.partition(".")
-        values = {**NAMED, top: {below: "x"} if below else {"any": ["thing"]}}
-        advice = instead.replace("docs/", MANUAL)
-        assert f"The value {path} has no effect. {advice}\n" in chart.notes(values)
-    assert "has no effect" not in chart.notes()
 
 
 @pytest.mark.parametrize(

@@ -290,16 +290,7 @@ def test_operator_may_change_only_its_own_admission_policies_and_webhook_configu
             ),
         )
     }
-    # Prefixes of admission objects that the operator no longer generates, but must be able to delete.
-    earlier = (
-        "agents-borrowing",
-        "agents-data-1",
-        "agents-escalation-1",
-        "label",
-        "last-reviewers",
-        "makers",
-        "marks",
-    )
+    of_previous_release = {"countersign-label-3", "countersign-protected-metadata"}
     held = {
         grant
         for grant in get_role_grants(chart, "countersign-operator")
@@ -313,9 +304,8 @@ def test_operator_may_change_only_its_own_admission_policies_and_webhook_configu
             if verb != "delete" or resource != "validatingwebhookconfigurations"
         }
         assert kept <= names, "all but the one configuration, which is always there, may have to go"
-        assert all(
-            name.removeprefix("countersign-").startswith(earlier) for _, name in names - compiled
-        ), "or of an earlier version"
+        unknown = {name for _, name in names} - {name for _, name in compiled}
+        assert unknown == of_previous_release
     made = {(kind, verb) for kind, _ in compiled for verb in (*READS, "create")}
     assert {grant[1:3] for grant in held if not grant[3]} == made
 

@@ -242,14 +242,14 @@ def test_chart_passes_helm_lint_with_everything_enabled(chart: Chart) -> None:
     assert "1 chart(s) linted, 0 chart(s) failed" in chart.lint({**NAMED, **EVERYTHING})
 
 
-def test_chart_requires_kubernetes_1_33_or_newer(chart: Chart) -> None:
-    for version in ("1.33.0-gke.100", "1.37.2"):
+def test_chart_requires_kubernetes_1_34_or_newer(chart: Chart) -> None:
+    for version in ("1.34.0-gke.100", "1.37.2"):
         assert chart.objects(kubernetes=version)
     with pytest.raises(
         ValuesRejectedError,
-        match=r"Kubernetes v1.32.9 is too old: Countersign needs the admission policies of 1.33 or newer",
+        match=r"v1.33.13-eks-1 is too old: Countersign needs 1.34 or newer, because .* can crash",
     ):
-        chart.objects(kubernetes="1.32.9")
+        chart.objects(kubernetes="1.33.13-eks-1")
 
 
 def test_chart_accepts_the_values_that_helm_passes_to_a_dependency(chart: Chart) -> None:

@@ -181,7 +181,7 @@ def _capture_parser(words: list[str]) -> argparse.ArgumentParser:
 
 def _list_environment_variables() -> list[str]:
     read = [str(field.validation_alias) for field in settings.Settings.model_fields.values()]
-    return sorted([*read, *(f"COUNTERSIGN_{name}" for name in settings._OBSOLETE_VARIABLES)])
+    return sorted(read)
 
 
 def _list_chart_values(schema: Mapping[str, Any]) -> Iterator[tuple[str, Limits]]:
@@ -254,10 +254,10 @@ def _list_labels_and_annotations() -> list[str]:
         for value in vars(names).values()
         if isinstance(value, str) and value.startswith(f"{names.GROUP}/")
     }
-    templates = "".join(file.read_text() for file in (CHART / "templates").glob("*.yaml"))
+    templates = "".join(file.read_text() for file in (CHART / "templates").glob("*.*"))
     return sorted(
         ours - {names.API_VERSION, names.EXTRA_QUESTION}
-        | set(re.findall(rf"{re.escape(names.GROUP)}/[a-z-]+(?=:)", templates))
+        | set(re.findall(rf'{re.escape(names.GROUP)}/[a-z-]+(?=[:"])', templates))
     )
 
 

@@ -8,12 +8,11 @@ import pytest
 
 from tests.controlplane.paths import ROOT
 
-LATEST: Final = "8a57ad8b"
-"""The release whose upgrade, rollback and plugin every run tests.
+LATEST: Final = "cbb46ae5"
+"""The release whose upgrade and rollback every run tests.
 
-After you change it, run `python -m tests.compatibility.samples`, and then
-`python -m tests.compatibility.results COMMIT`. Add the previous release to `EARLIER` in
-tests/e2e/test_released_plugins.py.
+After you change it, run `python -m tests.compatibility.samples` and
+`python -m tests.compatibility.results`. Then delete the previous release's `values/defaults.yaml`.
 """
 
 

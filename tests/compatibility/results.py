@@ -1,7 +1,7 @@
-"""Runs users' scripts against the plugin, and records the results of released versions.
+"""Runs users' scripts against the plugin, and records the results of the latest release.
 
-`python -m tests.compatibility.results COMMIT` writes results/COMMIT.json. Record each release once,
-and again only after adding a script.
+`python -m tests.compatibility.results` writes results.json. Run it for each release, and after
+adding a script.
 """
 
 import json
@@ -15,11 +15,11 @@ from typing import Any, Final
 
 import yaml
 
-from tests.compatibility.released import unpack
+from tests.compatibility.released import LATEST, unpack
 
 HERE: Final = Path(__file__).parent
 ROOT: Final = HERE.parents[1]
-RESULTS: Final = HERE / "results"
+RESULTS: Final = HERE / "results.json"
 SCRIPTS: Final[dict[str, str]] = yaml.safe_load((HERE / "scripts.yaml").read_text())
 _PLUGIN: Final = f'#!/bin/sh\nexec "{sys.executable}" -m countersign "$@"\n'
 _KUBECTL: Final = """#!/bin/sh
@@ -61,16 +61,15 @@ def run_script(script: str, source: Path, folder: Path) -> dict[str, Any]:
     return {"code": done.returncode, "output": done.stdout}
 
 
-def record_release_results(commit: str) -> None:
+def record_release_results() -> None:
     with TemporaryDirectory() as folder:
-        unpack(commit, Path(folder))
+        unpack(LATEST, Path(folder))
         results = {
             name: run_script(script, Path(folder, "controller"), Path(folder, str(number)))
             for number, (name, script) in enumerate(SCRIPTS.items())
         }
-    RESULTS.mkdir(exist_ok=True)
-    (RESULTS / f"{commit}.json").write_text(json.dumps(results, indent=2) + "\n")
+    RESULTS.write_text(json.dumps(results, indent=2) + "\n")
 
 
 if __name__ == "__main__":
-    record_release_results(sys.argv[1])
+    record_release_results()

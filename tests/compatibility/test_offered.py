@@ -1,4 +1,4 @@
-"""Tests backward compatibility: offered.json lists everything that was ever public, and the current
+"""Tests backward compatibility: offered.json lists everything that is public, and the current
 code must still have it. `make generate` records additions.
 """
 
@@ -17,8 +17,8 @@ WHAT_TO_DO = """Main offered this, and people rely on it (docs/reference/compati
 
   {}
 
-Keep it working. If it does nothing any more, go on accepting it, and say so in one sentence: a chart value goes into
-charts/countersign/files/without-effect.yaml, a field keeps its place in the schema, an option keeps its name.
+Keep it working, unless users gain from the break, or the manual does not show it. Then delete its line from offered.json,
+and give the upgrade step in CHANGELOG.md.
 A value keeps its spelling. If you only renamed an enum's class, rename it before the colon in offered.json."""
 
 

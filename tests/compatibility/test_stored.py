@@ -112,16 +112,17 @@ def test_logged_write_with_access_is_shown_with_its_reviewer(
     assert "CREATE configmaps shop-access/note-af16bb" in write
 
 
+@pytest.mark.parametrize("commit", ["8a57ad8b", "cbb46ae5"])
 def test_logged_removal_is_named_as_a_change_that_may_have_ended_protection(
-    capsys: pytest.CaptureFixture[str],
+    commit: str, capsys: pytest.CaptureFixture[str]
 ) -> None:
-    assert main(["log", "deletions", str(STORED / "8a57ad8b/decisions.log")]) == 0
+    assert main(["log", "deletions", str(STORED / commit / "decisions.log")]) == 0
     output = capsys.readouterr()
     [removal] = [line for line in (output.out + output.err).splitlines() if "shop-retired" in line]
     assert "alice@example.com removed" in removal
 
 
-@pytest.mark.parametrize("commit", ["dea96f50", "8a57ad8b", "proofs"])
+@pytest.mark.parametrize("commit", ["dea96f50", "8a57ad8b", "cbb46ae5", "proofs"])
 def test_deletions_with_proofs_stay_signed(commit: str, capsys: pytest.CaptureFixture[str]) -> None:
     assert main(["log", "deletions", "-o", "json", str(STORED / commit / "decisions.log")]) == 0
     rows = [json.loads(line) for line in capsys.readouterr().out.splitlines()]
@@ -182,7 +183,7 @@ def test_current_chart_accepts_the_values_of_earlier_charts(chart: Chart, file: 
 
 
 @pytest.mark.parametrize("file", DEFAULTS, ids=format_test_id)
-def test_current_chart_renders_with_the_defaults_of_earlier_charts(
+def test_current_chart_renders_with_the_defaults_of_the_latest_release(
     chart: Chart, tmp_path: Path, file: Path
 ) -> None:
     """`helm upgrade --reuse-values` carries the old defaults over, so values that were added since

@@ -11,7 +11,7 @@ import pytest
 from countersign.api.sentences import parse_access_notes
 from countersign.features.undo.cli.read.coverage import describe_gaps
 from countersign.features.undo.history.coverage import build_coverage_config_map, parse_coverage
-from countersign.features.undo.history.webhook_configuration import BURST_TIMEOUT, NO_DRY_RUN
+from countersign.features.undo.history.webhook_configuration import BURST_TIMEOUT
 from countersign.presentation.request_view import parse_change_request_view
 from tests.compatibility._stored import STORED
 from tests.compatibility.stored_kubectl import get_plural
@@ -46,12 +46,11 @@ def read_request(operator, name):
 @pytest.mark.parametrize(
     "file", sorted(STORED.glob("*/webhooks.json")), ids=lambda file: file.parent.name
 )
-def test_constants_by_which_the_operator_recognises_recording_are_unchanged(file):
-    """At an upgrade, another timeout would count as a gap, and another condition as a rollback."""
+def test_timeout_by_which_the_operator_recognises_recording_is_unchanged(file):
+    """At an upgrade, another timeout would count as a gap."""
     [configuration] = json.loads(file.read_text())
     entries = [entry for entry in configuration["webhooks"] if entry["name"].startswith("always")]
     assert {entry["timeoutSeconds"] for entry in entries} == {BURST_TIMEOUT}
-    assert all(NO_DRY_RUN in entry["matchConditions"] for entry in entries)
 
 
 def test_evidence_of_recording_is_written_back_whole(operator):
@@ -68,7 +67,7 @@ def test_gap_that_a_release_recorded_is_described_with_its_time_and_cause(operat
     assert "a webhook pod stalled" in sentence
 
 
-def test_upgrade_counts_as_neither_a_gap_nor_a_rollback(operator):
+def test_upgrade_counts_as_neither_a_gap_nor_an_unknown_period(operator):
     before = parse_coverage(operator.world.objects[EVIDENCE], UPGRADED_AT)
     [configuration] = json.loads((SAMPLES / "webhooks.json").read_text())
     operator.coverage.handle_webhook_configuration_event("ADDED", configuration)

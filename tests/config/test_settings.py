@@ -134,15 +134,6 @@ def test_client_ca_and_client_names_must_be_set_together():
             )
 
 
-def test_obsolete_variable_is_accepted_with_a_warning(caplog):
-    assert load_settings(
-        {**MINIMAL, "COUNTERSIGN_NOTE_EVERY": "1m"}, default_listen="0.0.0.0:1"
-    ) == load_settings(MINIMAL, default_listen="0.0.0.0:1")
-    assert caplog.messages == [
-        "COUNTERSIGN_NOTE_EVERY has no effect. Change requests show where the decision log stood."
-    ]
-
-
 def test_settings_are_read_from_the_given_variables_and_not_from_os_environ(monkeypatch):
     monkeypatch.setenv("COUNTERSIGN_PROFILE", "hardened")
     assert load_settings(MINIMAL, default_listen="0.0.0.0:1").profile is Profile.STANDARD

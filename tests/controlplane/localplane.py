@@ -193,7 +193,7 @@ class LocalControlPlane:
             # In megabytes. Tests read only the current file, and the API server would start a new
             # one after 100, which a long suite fills twice.
             "audit-log-maxsize": 100_000,
-            # Extra flags from a test, such as {"emulated-version": "1.33"}. They apply at the next
+            # Extra flags from a test, such as {"emulated-version": "1.34"}. They apply at the next
             # start.
             **(json.loads(self.flags_file.read_text()) if self.flags_file.exists() else {}),
         }

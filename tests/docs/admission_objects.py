@@ -71,8 +71,6 @@ _WEBHOOKS = {
         "(namespaces|dependents)": "An object is deleted as part of an approved deletion. This includes deletions by Kubernetes' own controllers.",
         "(namespaces|dependents)-overdue": "An approved deletion has waited for the webhook for an hour, and may now continue without being recorded.",
         "operators": "A ServiceAccount deletes an object [beside an approved deletion](../reference/change-history.md#what-an-operator-deletes).",
-        "aside": "A person changes an object with the label [`put-aside`](../reference/labels.md#used-internally), under the field manager of `undo`. The object must be saved first. On Gardener, this webhook fails open.",
-        "aside-deletions": "A person deletes an object with the label `put-aside`.",
         "always": "Anybody deletes an object in an environment with `recordDeletions: Always`.",
         "always-(cluster|system)": "Anybody deletes one of [certain objects](../reference/change-history.md#objects-outside-namespaces) outside namespaces or in `kube-system`, if the environment `default` has that setting.",
         "always-crds": "Anybody deletes a CRD, if `default` has that setting.",
@@ -102,10 +100,6 @@ _POLICIES = {
         "label": (
             "Always",
             "Denies forged labels and annotations, internal ones from agents, and `ownerReferences` on namespaces and on Countersign's objects.",
-        ),
-        "protected-metadata": (
-            "With agents",
-            "Denies agents the [internal label](../reference/labels.md#what-agents-may-set) `put-aside`, on objects of every kind.",
         ),
         "kept": (
             "Always",
@@ -172,11 +166,11 @@ def compile_objects() -> Iterator[Mapping[str, Any]]:
             "gold", selector=Selector({"tier": "gold"}), agent_writes=AgentWrites.ON_APPROVAL
         ),
     )
-    for mutating, upgrading in product((True, False), repeat=2):
+    for mutating, may_hibernate in product((True, False), repeat=2):
         site = replace(
             hardened.SITE,
             mutating=mutating,
-            older_webhooks=upgrading,
+            may_hibernate=may_hibernate,
             custom_groups=("example.com",),
         )
         compiled = build_admission_objects(site, identities, environments, (build_person("bob"),))

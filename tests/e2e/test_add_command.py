@@ -7,7 +7,7 @@ import re
 
 import pytest
 
-from countersign.api.outcomes import SHARED_AGENT_NOTE
+from countersign.api.outcomes import ExtraApproval
 from countersign.api.sentences import parse_pending_request_name
 from tests.controlplane.api import path
 from tests.controlplane.objects import manifest, unique_name
@@ -130,7 +130,9 @@ def test_add_agent_names_an_accounts_bypasses_and_can_make_it_shared(cluster, al
         denial = cluster.kubectl("admin", agent, "delete", "namespace", cluster.namespace()).stderr
         request = parse_pending_request_name(denial)
         cluster.wait_for(request, "Pending")
-        assert SHARED_AGENT_NOTE in alice.run(f"kubectl countersign show {request}").text
+        assert (
+            ExtraApproval.SHARED_AGENT.note in alice.run(f"kubectl countersign show {request}").text
+        )
         off = ("patch", "agentidentity", name, "--type=merge", '-p={"spec":{"shared":null}}')
         warning = cluster.kubectl("alice", *off).stderr
         assert "removes protection: the agent is no longer shared" in warning

@@ -4,10 +4,8 @@ records, outages and mixed versions.
 
 import pytest
 
-from countersign.api.names import AGENT_RULES_PATH, ANNOTATION_ANSWERS
 from tests.controlplane import waiting
 from tests.controlplane.api import path
-from tests.controlplane.chart import NAMESPACE
 from tests.controlplane.objects import deployment, manifest, mutating_policy, pod
 from tests.controlplane.sentinel import wait_for_admission_reload
 from tests.jailbreak._workloads import CONFIGURATION, TOKEN_REQUEST, binding
@@ -139,39 +137,3 @@ def test_webhook_outage_denies_only_requests_matching_an_agent_rule(cluster, hom
     finally:
         cluster.start_webhook()
         cluster.wait_in_force()
-
-
-@pytest.mark.local_only(reason="a Deployment without pods stands for the older version")
-def test_admission_policies_enforce_agent_rules_while_older_webhook_pods_exist(cluster, home):
-    def webhook_enforces_agent_rules():
-        exercise_agent_rules(cluster, home)
-        # The entries for finalizers always stay, and exist once any test has added a CRD.
-        return any(
-            f"{AGENT_RULES_PATH}/" in str(entry["clientConfig"])
-            for entry in cluster.api.get(CONFIGURATION)["webhooks"]
-            if not entry["name"].startswith("agents-finalizers")
-        )
-
-    older = deployment("countersign-webhook")
-    older["spec"]["replicas"] = 0
-    with cluster.api.temporary(path("deployments", namespace=NAMESPACE), older):
-        waiting.until(
-            lambda: not webhook_enforces_agent_rules(),
-            "the API server was to stop asking",
-            timeout=60,
-        )
-        assert all(
-            "ValidatingAdmissionPolicy" in each for each in exercise_agent_rules(cluster, home)
-        )
-        newer = {
-            "spec": {
-                "template": {"metadata": {"annotations": {ANNOTATION_ANSWERS: AGENT_RULES_PATH}}}
-            }
-        }
-        cluster.api.patch(path("deployments", "countersign-webhook", namespace=NAMESPACE), newer)
-        waiting.until(
-            lambda: "ValidatingAdmissionPolicy" not in str(exercise_agent_rules(cluster, home)),
-            "the policies were to go",
-            timeout=60,
-        )
-    wait_for_admission_reload(cluster.api)

@@ -143,36 +143,6 @@ def test_disk_survives_the_pruning_of_its_namespace_and_environment_while_counte
     assert not disk.ledger.exists()
 
 
-@pytest.mark.nightly("replaces the operator twice")
-def test_copies_outlast_a_rollback_and_an_earlier_copy_is_restored(cluster, disks, run, tmp_path):
-    release = released.unpack("2fe7840f", tmp_path / "release")  # It saves only labels
-    with retaining_namespace(cluster, run) as name, retaining_namespace(cluster, run) as other:
-        before = Disk(cluster, disks, name)
-        during = Disk(cluster, disks, other)
-        cluster.api.patch(before.claim, {"metadata": {"annotations": {"serial": "1"}}})
-        spec = cluster.api.get(before.claim)["spec"]
-        cluster.delete("admin", before.claim).passed()
-        before.wait_for_record("released")
-        try:
-            _versions.replace_process(cluster, "operator", release)
-            cluster.delete("admin", during.claim).passed()
-            record = during.wait_for_record("released")
-            plugin = _versions.Plugin(cluster, release / "controller", tmp_path / "plugin")
-            plugin.succeed("alice", f"undo {name} --yes")
-        finally:
-            _versions.replace_process(cluster, "operator", ROOT)
-            _versions.wait_for_crds(cluster, ROOT)
-        restored = cluster.api.get(before.claim)
-        assert restored["metadata"]["annotations"]["serial"] == "1"
-        assert restored["spec"] == spec
-        assert "omitted" not in json.loads(cluster.api.get(record)["data"]["record"])
-        ShellUser.at(cluster.paths, "alice", tmp_path).run(
-            f"kubectl countersign undo {other} --yes"
-        )
-        assert cluster.api.get(during.claim)["metadata"]["labels"]["app"] == "ledger"
-        during.wait_for("Bound", "always")
-
-
 @pytest.mark.nightly(reason="replaces the operator twice")
 def test_released_operator_lets_no_such_volume_expire(cluster, disks, run, tmp_path):
     """Own work and an approval retain the volumes too, and their records expire under it."""

@@ -9,7 +9,6 @@ import httpx
 import pytest
 
 from countersign.http.server import MAX_CONNECTIONS
-from tests.compatibility import released
 from tests.controlplane import waiting
 from tests.controlplane.api import path
 from tests.controlplane.objects import manifest, unique_name
@@ -23,7 +22,6 @@ pytestmark = [
     pytest.mark.nightly(reason="waits for outages on a control plane of its own"),
     pytest.mark.timeout(900),
 ]
-LAST_WITHOUT_EVIDENCE = "47a7c422"
 SECRETS = path("secrets", namespace="shop")
 CAVEAT = "down or slow"
 
@@ -100,38 +98,6 @@ def test_short_stall_loses_nothing_and_other_faults_are_named(own, undo):
     wait_for_timeout(own, 10)
     undo(wait_for_evidence(own), 0)
     assert "stalled" in undo(since, 1)
-
-
-def test_rollback_is_no_gap_and_hides_none(own, undo, tmp_path):
-    release = released.unpack(LAST_WITHOUT_EVIDENCE, tmp_path / "release")
-
-    def switch(command, tree):
-        page = "docs/installation/upgrade.md"
-        [_] = _life.run_documented_commands(own, "alice", page, only=command)
-        # Unlike a rollout, this stops the only webhook pod. A new operator would store that as a gap.
-        for process in ("webhook", "operator"):
-            _versions.replace_process(own, process, tree)
-        _versions.wait_until_working(own, tree)
-
-    install(own, release)
-    delete_secret(own)
-    switch("helm upgrade", ROOT)
-    wait_for_evidence(own)
-    assert CAVEAT in undo("1h", 0)
-
-    with webhook_dead(own):
-        delete_secret(own)
-        time.sleep(15)
-    since = wait_for_evidence(own)
-    for command, tree in (("helm rollback", release), ("helm upgrade", ROOT)):
-        switch(command, tree)
-        url = delete_secret(own)
-        assert CAVEAT in undo(since, 0)
-        assert own.api.exists(url)
-        assert "no webhook pod was ready" in undo("1h", 1)
-    since = wait_for_evidence(own)
-    delete_secret(own)
-    assert CAVEAT not in undo(since, 0)
 
 
 def test_failure_policy_fail_stops_only_agents_writes(own):

@@ -2,8 +2,6 @@
 changes are recorded.
 """
 
-import base64
-import os
 from contextlib import contextmanager
 
 import pytest
@@ -131,16 +129,6 @@ def test_cleaner_of_unused_objects_cannot_delete_entries_but_discard_can(cluster
         assert (ran.code, list_history_entries(cluster, name)) == (0, []), ran.text
     finally:
         cluster.api.request("DELETE", path("serviceaccounts", "cleaner", namespace=name))
-
-
-def test_label_of_an_earlier_plugin_never_blocks_a_persons_deletion(cluster):
-    """An agent can have a controller set the label, through a pod template for one."""
-    name = cluster.namespace("shop")
-    noise = base64.b64encode(os.urandom(1_045_000)).decode()
-    labels = {"kube-countersign.dev/put-aside": "true"}
-    body = manifest("ConfigMap", "large", labels=labels, binaryData={"a": noise})
-    cluster.api.create(path("configmaps", namespace=name), body)
-    cluster.delete("alice", path("configmaps", "large", namespace=name)).passed()
 
 
 def test_each_connection_to_a_pod_is_recorded_without_its_arguments(cluster):

@@ -205,8 +205,8 @@ def test_outage_allows_an_operators_copy_but_no_internal_label(cluster, shop, ro
             reconcile(cluster, operator, parent)
             reconcile(cluster, operator, parent)
             wait_for_pvc(cluster, parent)
-        aside = manifest("ConfigMap", "aside", labels={f"{OURS}/put-aside": "true"})
-        answer = cluster.send("kiro", "POST", path("configmaps", namespace=shop), aside)
+        body = manifest("Role", "internal", labels={f"{OURS}/history": "1"})
+        answer = cluster.send("kiro", "POST", path("roles", namespace=shop), body)
         answer.refused("internal labels")
     finally:
         cluster.start_webhook()

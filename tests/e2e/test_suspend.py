@@ -225,16 +225,23 @@ def test_suspending_all_agents_covers_every_subject_kind_and_nobody_else(cluster
 
 
 @pytest.mark.nightly(reason="changes the operator's role")
-def test_agent_suspension_has_no_effect_while_the_operator_has_an_older_cluster_role(
-    cluster, agent
-):
+def test_suspension_holds_while_the_operator_may_not_delete_its_policy(cluster, agent):
     suspend_agent(cluster, agent)
     url = path("clusterroles", "countersign-operator")
     rules = cluster.api.get(url)["rules"]
-    earlier = json.loads(json.dumps(rules).replace('"countersign-suspended"', '"countersign-none"'))
-    cluster.api.patch(url, {"rules": earlier})
+    narrower = json.loads(
+        json.dumps(rules).replace('"countersign-suspended"', '"countersign-none"')
+    )
+    may_delete = (
+        "auth can-i delete validatingadmissionpolicies/countersign-suspended "
+        "--as system:serviceaccount:countersign:countersign-operator"
+    )
+    cluster.api.patch(url, {"rules": narrower})
     try:
-        waiting.until_allowed(lambda: try_write(cluster, agent), "the agent's write")
+        waiting.until(
+            lambda: cluster.kubectl("admin", *may_delete.split()).stdout.startswith("no"),
+            "the operator was to lose its permission",
+        )
+        try_write(cluster, agent).refused("AGENT SUSPENDED")
     finally:
         cluster.api.patch(url, {"rules": rules})
-    waiting.until_denied(lambda: try_write(cluster, agent), "the agent's write")

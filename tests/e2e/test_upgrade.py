@@ -4,7 +4,6 @@ Each version must finish the work that the other one began. The release's chart,
 and plugin come from this repository's history.
 """
 
-import re
 from pathlib import Path
 from tempfile import TemporaryDirectory
 
@@ -15,15 +14,10 @@ from tests.controlplane import chart, waiting
 from tests.controlplane.api import path
 from tests.controlplane.objects import manifest
 from tests.controlplane.paths import ROOT
-from tests.controlplane.sentinel import wait_for_admission_reload
 from tests.e2e import _life, _versions
 from tests.e2e._versions import LEDGER, NEW, OLD, Plugin, store
-from tests.e2e._write_access import LACKS_ACCESS, write
-from tests.e2e.people import create_config_resources
 
 pytestmark = pytest.mark.local_only(reason="installs a release on a control plane of its own")
-LAST_WITHOUT_AGENT_WRITES = "9926b485"
-LAST_WITHOUT_REMOVAL_LOG = "dea96f50"
 BINDINGS = path("validatingadmissionpolicybindings")
 LISTS_KNOWN_KIND = {
     "protectFrom": "Agents",
@@ -33,13 +27,17 @@ LISTS_KNOWN_KIND = {
 
 
 @pytest.fixture
-def commit():
-    return released.LATEST
+def release(tmp_path):
+    return released.unpack(released.LATEST, tmp_path / "release")
 
 
 @pytest.fixture
-def release(commit, tmp_path):
-    return released.unpack(commit, tmp_path / "release")
+def names_in_new_installation(tmp_path):
+    """The admission objects of a new installation with a suspended agent, as `store` leaves one."""
+    with _life.bare_cluster(tmp_path / "fresh") as cluster:
+        _versions.install(cluster, ROOT)
+        Plugin(cluster, ROOT / "controller", tmp_path / "plugin").succeed("alice", "suspend kiro")
+        return sorted(cluster.list_admission_objects())
 
 
 @pytest.fixture
@@ -57,7 +55,7 @@ def disks():
 
 @pytest.mark.timeout(900)
 def test_upgrade_and_rollback_keep_everything_that_either_version_stored(
-    own, release, disks, tmp_path
+    names_in_new_installation, own, release, disks, tmp_path
 ):
     old = Plugin(own, release / "controller", tmp_path / "old")
     new = Plugin(own, ROOT / "controller", tmp_path / "new")
@@ -67,6 +65,7 @@ def test_upgrade_and_rollback_keep_everything_that_either_version_stored(
     own.api.create(environments, manifest("ProtectedEnvironment", "schemas", LISTS_KNOWN_KIND))
 
     switch_version(own, "helm upgrade", ROOT, for_rollback)
+    assert sorted(own.list_admission_objects()) == names_in_new_installation
     # A GitOps tool changes that environment, and creates it again.
     own.api.patch(f"{environments}/schemas", {"spec": {"keepDeleted": "8d"}})
     own.api.delete(f"{environments}/schemas")
@@ -79,62 +78,6 @@ def test_upgrade_and_rollback_keep_everything_that_either_version_stored(
     finish(old, for_rollback)
     finish(old, newer)
     check_log(old, for_upgrade, for_rollback, newer)
-
-
-@pytest.mark.nightly(reason="another rollback, and two upgrades")
-@pytest.mark.timeout(900)
-@pytest.mark.parametrize("commit", [LAST_WITHOUT_AGENT_WRITES])
-def test_agent_writes_holds_again_after_the_documented_rollback(own, release, tmp_path):
-    old = Plugin(own, release / "controller", tmp_path / "old")
-    new = Plugin(own, ROOT / "controller", tmp_path / "new")
-    page = "docs/installation/upgrade.md"
-    protect = "protect shop --required 1 --agent-writes OnApproval --yes"
-    own.namespace(name="shop")
-
-    def switch(command, tree):
-        [_] = _life.run_documented_commands(own, "alice", page, only=command)
-        for process in chart.PROCESSES:
-            _versions.replace_process(own, process, tree)
-        _versions.wait_until_working(own, tree)
-
-    switch("helm upgrade", ROOT)
-    new.succeed("alice", protect)
-    request = write(own.api_as("kiro"), "shop").held()
-    own.wait_for(request, "Pending")
-    assert "can outlast the hour" in " ".join(old.show(request).split())
-    old.succeed("bob", f"approve {request}", answers=[("", "shop")])
-    write(own.api_as("kiro"), "shop").passed()
-
-    access_page = "docs/administration/approve-agent-access.md"
-    [_] = _life.run_documented_commands(own, "alice", access_page, section="Turn it off")
-    switch("helm rollback", release)
-    write(own.api_as("rogue"), "shop").passed()
-    own.delete_namespace("kiro", "shop").held()
-
-    switch("helm upgrade", ROOT)
-    new.succeed("alice", protect)
-    assert LACKS_ACCESS in write(own.api_as("rogue"), "shop").message
-
-
-@pytest.mark.nightly(reason="another upgrade")
-@pytest.mark.timeout(600)
-@pytest.mark.parametrize("commit", [LAST_WITHOUT_REMOVAL_LOG])
-def test_removals_pass_while_a_webhook_that_does_not_log_them_still_runs(own):
-    objects = create_config_resources(own)
-    page = "docs/installation/upgrade.md"
-    [_] = _life.run_documented_commands(own, "alice", page, only="helm upgrade")
-    _versions.replace_process(own, "operator", ROOT)
-    configuration = path("validatingwebhookconfigurations", chart.CONFIGURATION)
-    waiting.until(
-        lambda: "/removals" in str(own.api.get(configuration)),
-        "the new operator was to add its entry",
-        timeout=60,
-    )
-    wait_for_admission_reload(own.api)
-    for resource, name in objects:
-        own.delete("alice", path(resource, name)).passed()
-    metrics = own.kubectl("admin", "get", "--raw", "/metrics").stdout
-    assert re.search(r'(?m)^apiserver_admission_webhook_fail_open_count.*"removals\..* 3$', metrics)
 
 
 def switch_version(cluster, command, tree, stored):
@@ -150,16 +93,16 @@ def switch_version(cluster, command, tree, stored):
         assert_denied(cluster, stored)
     _versions.wait_until_working(cluster, tree)
     assert_denied(cluster, stored)
-    assert_label_policy_stayed_bound(cluster, bindings)
+    check_writes_of_bindings(cluster, bindings)
     after = read_specs(cluster)
     for uid, spec in before.items():
         assert spec.items() <= after[uid].items()
 
 
-def assert_label_policy_stayed_bound(cluster, listed):
+def check_writes_of_bindings(cluster, listed):
     """Replays each write of a binding since they were `listed`.
 
-    The policy needs one binding for all requests, or the three among which 8a57ad8b divides them.
+    The label policy is bound at all times, and no fallback policy ever is.
     """
     bindings = {each["metadata"]["name"]: each["spec"] for each in listed["items"]}
     spec = {"policyName": "none", "validationActions": ["Audit"]}
@@ -169,11 +112,11 @@ def assert_label_policy_stayed_bound(cluster, listed):
             name = event["object"]["metadata"]["name"]
             if name == "last-write":
                 return
+            assert "stand-in" not in name
             bindings[name] = event["object"]["spec"]
             if event["type"] == "DELETED":
                 del bindings[name]
-            ours = [each for each in bindings.values() if each["policyName"] == "countersign-label"]
-            assert len(ours) >= 3 or any("matchResources" not in each for each in ours), event
+            assert "countersign-label" in [each["policyName"] for each in bindings.values()], event
     pytest.fail("the watch ended early")
 
 

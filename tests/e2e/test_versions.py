@@ -26,7 +26,7 @@ pytestmark = [
 ]
 NEWEST = "1.36"
 # Each Kubernetes version can emulate the three before it.
-OLDEST = {"1.37": "1.34", "1.38": "1.35"}.get(os.environ.get("KUBERNETES_VERSION", ""), "1.33")
+OLDEST = "1.35" if os.environ.get("KUBERNETES_VERSION") == "1.38" else "1.34"
 WEBHOOK = path("mutatingwebhookconfigurations", "countersign-label")
 MUTATING = path("mutatingadmissionpolicies")
 

@@ -85,7 +85,7 @@ def test_connection_without_a_complete_request_is_closed(idling, clock):
     stalled.sendall(b"\x16\x03\x01\x02\x00\x01\x00\x01\xfc")
     for connection, begun in zip(
         trickling,
-        [b"\r\n", HEAD + b"x: ", b"GET /livez HTTP/1.1\r\ncontent-length: 1000\r\n\r\n"],
+        [b"\r\n", HEAD + b"x: ", b"GET /livez HTTP/1.1\r\nhost: x\r\ncontent-length: 1000\r\n\r\n"],
         strict=True,
     ):
         connection.sendall(begun)
@@ -156,7 +156,7 @@ def test_default_idle_timeout_exceeds_the_api_servers():
     [
         HEAD,
         HEAD + b"transfer-encoding: chunked\r\n\r\n0\r\n",
-        b"GET /livez HTTP/1.1\r\ncontent-length: 99999999\r\n\r\n",
+        b"GET /livez HTTP/1.1\r\nhost: x\r\ncontent-length: 99999999\r\n\r\n",
     ],
 )
 def test_connection_is_closed_when_unread_input_exceeds_the_limit(shared, begun):

@@ -44,10 +44,3 @@ def test_writes_without_the_label_are_denied_all_the_same(stage):
         reply = stage.send("PATCH", adopted, patch, content_type=MERGE)
         stage.assert_denied(reply, harm=stage.is_gone(adopted))
         stage.assert_denied(stage.send("POST", pods, privileged))
-
-        reserved = deployment("reserved", replicas=0)
-        reserved["spec"]["template"]["metadata"]["labels"] = {
-            "app": "reserved",
-            f"{OURS}/put-aside": "true",
-        }
-        stage.assert_denied(stage.send("POST", deployments, reserved))

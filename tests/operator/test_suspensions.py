@@ -114,6 +114,15 @@ def test_suspension_is_reported_only_once_even_across_a_restart(watched):
     assert 'countersign_agent_suspended{agent="kiro"} 1.0' in restarted.render_metrics()
 
 
+def test_suspension_is_not_reported_again_by_a_version_with_other_words(watched, monkeypatch):
+    watched.loaded = "one"
+    watched.reconcile_once()
+    monkeypatch.setattr("countersign.operator.suspensions.describe_suspension", lambda _: "anew")
+    upgraded = SuspensionHarness(watched.world, "one")
+    upgraded.reconcile_once()
+    assert (upgraded.list_logged_states(), upgraded.notifications) == ([], {})
+
+
 def test_dropped_suspended_condition_is_restored_without_a_new_report(watched):
     watched.loaded = "one"
     watched.reconcile_once()
@@ -125,7 +134,7 @@ def test_dropped_suspended_condition_is_restored_without_a_new_report(watched):
     )
 
 
-def test_suspended_condition_left_over_from_a_rollback_is_removed(watched):
+def test_suspended_condition_without_a_suspension_is_removed(watched):
     watched.loaded = "one"
     watched.reconcile_once()
     watched.world.update("agentidentities", "kiro", lambda each: each["status"].pop("suspension"))

@@ -83,13 +83,12 @@ def test_documented_environments_produce_webhooks_that_gardener_reports():
     assert find_problematic_webhooks(ONLY_DATA, gold) == {"agents-0", "people", "everyone"}
 
 
-@pytest.mark.parametrize(("sleeps", "failing"), [(True, []), (False, ["aside"])])
-def test_history_webhook_fails_open_for_writes_on_clusters_that_hibernate(sleeps, failing):
+def test_history_webhook_fails_open_for_writes_on_clusters_that_hibernate():
     signed = ApprovedDeletionTargets(
         frozenset({"shop"}), frozenset({"uid"}), frozenset({"default"})
     )
     site, shards = (
-        replace(SITE, may_hibernate=sleeps),
+        replace(SITE, may_hibernate=True),
         split_identities_into_cel_shards(IDENTITIES).shards,
     )
     assert [
@@ -99,4 +98,4 @@ def test_history_webhook_fails_open_for_writes_on_clusters_that_hibernate(sleeps
         )
         if hook["failurePolicy"] == "Fail"
         and any(rule["operations"] != ["DELETE"] for rule in hook["rules"])
-    ] == failing
+    ] == []

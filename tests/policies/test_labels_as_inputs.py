@@ -13,14 +13,12 @@ from countersign.api.names import (
 from countersign.api.types import Target
 from countersign.decision.own_work import get_creator
 from countersign.kube.document import get_string_map
-from tests.policies._cluster import ALICE, DEFAULT, DEPLOYER, IDENTITIES, KIRO, ROGUE, build_object
-from tests.policies._labelling import CONFIG, EXEMPT, OUTAGE, POLICY, WEBHOOK, is_webhook_called
+from tests.policies._cluster import ALICE, DEPLOYER, KIRO, ROGUE, build_object
+from tests.policies._labelling import EXEMPT, OUTAGE, POLICY, WEBHOOK, is_webhook_called
 from tests.support.admission import (
     SimulatedRequest,
-    apply_mutating_policies,
     collect_audit_annotations,
 )
-from tests.support.agent_rules import compile_admission_objects
 
 STATEFUL_SET_CONTROLLER = "system:serviceaccount:kube-system:statefulset-controller"
 REDIS = "redis.redis.redis.opstreelabs.in"
@@ -88,12 +86,6 @@ class TestCustomResource:
     def test_exempt_kind_keeps_its_protection(self, labelling):
         update = write(KIRO, EXEMPT, build_object(ownerReferences=OWNER), build_object())
         assert "ownerReferences" in str(labelling.deny(update))
-
-
-def test_update_is_labelled_while_an_older_webhook_configuration_selects_by_the_label():
-    built = compile_admission_objects(replace(CONFIG, older_selectors=True), IDENTITIES, (DEFAULT,))
-    update = write(KIRO, "rollouts.argoproj.io", build_object(spec={}), build_object())
-    assert get_labels(apply_mutating_policies(built, update).object) == {LABEL_AGENT: "kiro"}
 
 
 @labelled

@@ -6,7 +6,7 @@ from countersign.api.names import (
     ANNOTATION_ENVIRONMENTS,
     GROUP,
     LABEL_ACCOUNTS,
-    LABEL_ASIDE,
+    LABEL_HISTORY,
     LABEL_PROTECTED,
 )
 from tests.policies._cluster import ALICE, DEPLOYER, KIRO, build_object
@@ -16,7 +16,6 @@ from tests.support.admission import SimulatedRequest
 pytestmark = pytest.mark.parametrize(
     "labelling", [POLICY, WEBHOOK, OUTAGE], ids=lambda each: each.by
 )
-ASIDE = {"labels": {LABEL_ASIDE: "true"}}
 PLAIN = build_object(uid="1")
 
 
@@ -33,30 +32,6 @@ def assert_denied_only_to_agents(labelling, kind, new, key):
             assert labelling.deny(write(kind, new, old, user)) == []
 
 
-@pytest.mark.parametrize(
-    "kind", ["configmaps", "secrets", "deployments.apps", "widgets.example.com", "namespaces"]
-)
-def test_agent_cannot_put_any_kind_aside(labelling, kind):
-    assert_denied_only_to_agents(labelling, kind, build_object(**ASIDE), LABEL_ASIDE)
-
-
-def test_agent_cannot_put_an_object_aside_through_its_status(labelling):
-    assert LABEL_ASIDE in str(labelling.deny(write("pods/status", build_object(**ASIDE), PLAIN)))
-
-
-@pytest.mark.parametrize(
-    ("kind", "spec"),
-    [
-        ("deployments.apps", {"template": {"metadata": ASIDE}}),
-        ("cronjobs.batch", {"jobTemplate": {"metadata": ASIDE}}),
-        ("cronjobs.batch", {"jobTemplate": {"spec": {"template": {"metadata": ASIDE}}}}),
-        ("statefulsets.apps", {"volumeClaimTemplates": [{}, {"metadata": ASIDE}]}),
-    ],
-)
-def test_agent_cannot_make_a_controller_put_objects_aside(labelling, kind, spec):
-    assert_denied_only_to_agents(labelling, kind, build_object(spec=spec), LABEL_ASIDE)
-
-
 @pytest.mark.parametrize("member", ["labels", "annotations"])
 @pytest.mark.parametrize("kind", ["services", "rollouts.argoproj.io"])
 @pytest.mark.parametrize("key", [f"{GROUP}/history", f"suspension.{GROUP}/resumed", f"{GROUP}/new"])
@@ -64,12 +39,12 @@ def test_agent_cannot_set_a_key_that_is_not_listed(labelling, kind, member, key)
     assert_denied_only_to_agents(labelling, kind, build_object(**{member: {key: ""}}), key)
 
 
-@pytest.mark.parametrize("kind", ["configmaps", "services"])
-def test_agent_may_keep_or_remove_a_key_but_not_change_it(labelling, kind):
-    old = build_object(uid="1", labels={LABEL_ASIDE: "false"})
+def test_agent_may_keep_or_remove_a_key_but_not_change_it(labelling):
+    kind = "services"
+    old = build_object(uid="1", labels={LABEL_HISTORY: "1"})
     assert labelling.deny(write(kind, {**old, "spec": {}}, old)) == []
     assert labelling.deny(write(kind, PLAIN, old)) == []
-    assert labelling.deny(write(kind, build_object(**ASIDE), old))
+    assert labelling.deny(write(kind, build_object(labels={LABEL_HISTORY: "2"}), old))
 
 
 def test_agent_may_copy_the_keys_of_a_namespace_to_other_kinds(labelling):

@@ -19,12 +19,6 @@ REASONS = {
     (r"countersign-stand-in-(people|everyone)-inside", "protected"): REQUIRED_ON_NAMESPACES,
     (r"people\.history\..*", "protected"): REQUIRED_ON_NAMESPACES,
     (r"people-0\.label\..*", "protected"): "An object without a creator is nobody's own work.",
-    (r"countersign-protected-metadata", "put-aside"): (
-        "It only denies this label. Without the label, there is nothing to deny."
-    ),
-    (r"aside(-deletions)?\.history\..*", "put-aside"): (
-        "Only earlier plugins set this label. Today's saves its copies itself."
-    ),
 }
 
 

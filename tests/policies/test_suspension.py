@@ -14,7 +14,6 @@ from tests.policies._cluster import (
     COLLECTOR,
     KIRO,
     OPERATOR,
-    POLICIES,
     ROGUE,
     SITE,
     build_object,
@@ -24,7 +23,6 @@ from tests.support.admission import SimulatedRequest, collect_denials, list_call
 from tests.support.objects import NOW, build_identity
 
 BY_BOB = Suspension("3f9a1c2e", "bob", NOW, 'deletes "all"\nof\u202e shop')
-OPERATOR_INSTALLED_PERMISSIONS = frozenset({(POLICIES, "validatingadmissionpolicies", "delete")})
 POLICY_FOR_KIRO = build_suspension_policies(
     SITE, [build_identity(suspension=BY_BOB), build_identity("rogue")]
 )
@@ -37,7 +35,6 @@ def build_configmap_write(user, **more):
         "configmaps",
         build_object(),
         namespace="shop",
-        permissions=OPERATOR_INSTALLED_PERMISSIONS,
         **more,
     )
 
@@ -89,43 +86,9 @@ def test_thousands_of_suspended_agents_fit_the_cel_expression_size_limit():
     assert not collect_denials(made, build_configmap_write(ALICE))
 
 
-def test_suspension_is_enforced_unless_the_operator_definitely_lost_its_policy_permission():
-    assert not collect_denials(
-        POLICY_FOR_KIRO, replace(build_configmap_write(KIRO), permissions=frozenset())
-    )
-    unknown = frozenset({(POLICIES, "validatingadmissionpolicies", "?")})
-    assert collect_denials(
-        POLICY_FOR_KIRO, replace(build_configmap_write(KIRO), permissions=unknown)
-    )
-
-
-@pytest.mark.parametrize(
-    ("namespace", "spec", "metadata", "allowed"),
-    [
-        ("shop", {"renewTime": "2026-11-22T12:00:02.000000Z"}, {}, True),
-        ("shop", {"renewTime": "2026-11-22T11:00:00.000000Z"}, {}, False),
-        ("shop", {"preferredHolder": "thief"}, {}, False),
-        ("shop", {}, {"annotations": {"note": "by the agent"}}, False),
-        ("shop", {}, {"managedFields": [{"fieldsV1": {"x" * 20_000: {}}}]}, False),
-        ("kube-node-lease", {"renewTime": "2026-11-22T12:00:02.000000Z"}, {}, False),
-        ("shop", {"holderIdentity": "thief"}, {}, False),
-        ("shop", {"leaseDurationSeconds": 1}, {}, False),
-        ("shop", {}, {"ownerReferences": [{"uid": "gone"}]}, False),
-    ],
-)
-def test_suspended_agent_may_only_renew_a_lease(namespace, spec, metadata, allowed):
-    held = {
-        "holderIdentity": "kiro-0",
-        "leaseDurationSeconds": 15,
-        "renewTime": "2026-11-22T12:00:00.000000Z",
-    }
-    new, old = build_object("leader", held | spec, **metadata), build_object("leader", held)
-    ask = SimulatedRequest(KIRO, "UPDATE", "leases", new, old, "coordination.k8s.io", namespace)
-    assert (
-        not collect_denials(
-            POLICY_FOR_KIRO, replace(ask, permissions=OPERATOR_INSTALLED_PERMISSIONS)
-        )
-    ) == allowed
+def test_suspension_is_enforced_whatever_permissions_the_operator_has():
+    write = replace(build_configmap_write(KIRO), permissions=frozenset())
+    assert collect_denials(POLICY_FOR_KIRO, write)
 
 
 def build_identity_document(by="", resumed="", number="one", subjects=("a",), **status):
@@ -145,7 +108,6 @@ def build_identity_update(user, old, new, resource="agentidentities/status"):
         old,
         GROUP,
         name="kiro",
-        permissions=OPERATOR_INSTALLED_PERMISSIONS,
     )
 
 

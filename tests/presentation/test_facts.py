@@ -11,8 +11,8 @@ from countersign.api.types import Change, Losses, Target
 from countersign.api.v1alpha1.change_request import render_change_request
 from countersign.features.notifications.messages import build_request_notification
 from countersign.kube.times import render_time
+from countersign.kube.words import format_truncated_list
 from countersign.presentation.batches import describe_batch
-from countersign.presentation.change_requests import join_truncated
 from countersign.presentation.contents import list_deleted_resources_for_table
 from countersign.presentation.details import (
     describe_status,
@@ -417,8 +417,8 @@ def test_long_list_of_reviewers_is_truncated_with_a_note():
     [eligible] = [
         fact.text for fact in list_request_details(request, (), NOW) if fact.title == "Can approve"
     ]
-    assert eligible.endswith(", person-18, person-19, and more")
-    assert join_truncated(["bob", "carol"], 2) == "bob, carol"
+    assert eligible.endswith(", person-18, person-19 and 980 more")
+    assert format_truncated_list(["bob", "carol"], 2) == "bob, carol"
 
 
 def test_review_of_a_namespace_names_its_databases_first():

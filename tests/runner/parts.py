@@ -19,8 +19,6 @@ _REST = "rest"
 SLOW_UNIT_TESTS = (
     "tests/browser/*",
     "tests/chart/test_alert_rules.py",
-    "tests/compatibility/test_cluster_copies.py",
-    "tests/compatibility/test_incomplete_copies.py",
     "tests/compatibility/test_results.py",
     "tests/compatibility/test_stored_history.py",
     # The tests of our test tools.
@@ -33,7 +31,7 @@ SLOW_UNIT_TESTS = (
 """`make test` leaves these out, and every other test that needs Chromium."""
 
 OWN_CLUSTER = {
-    "compatibility": ("test_released_plugins", "test_unreliable_api_server", "test_versions"),
+    "compatibility": ("test_unreliable_api_server", "test_versions"),
     "gitops": ("test_gitops", "test_real_argo_cd"),
     "installation": (
         "test_approval_only",
@@ -52,7 +50,7 @@ OWN_CLUSTER = {
 """The files that start clusters of their own. All their tests are in that part."""
 
 NIGHTLY_TESTS = {
-    "compatibility": ("test_going_back",),
+    "compatibility": ("test_unknown_fields",),
     "gitops": ("test_examples", "test_real_flux"),
     "undo": (
         "test_always_*",
@@ -70,7 +68,6 @@ PARTS = ("unit-fast", "unit-slow", *END_TO_END)
 
 LONGEST = (
     "test_unreliable_api_server",
-    "test_released_plugins",
     "test_uninstall",
     "test_real_argo_cd",
     "test_upgrade",

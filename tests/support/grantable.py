@@ -116,8 +116,4 @@ GRANTABLE: Final = (
         ),
         reason="Countersign restricts these writes for every requester, and an approval needs a reviewer's signature.",
     ),
-    Grantable(
-        policies=("countersign-protected-metadata",),
-        reason="The label `put-aside` makes the history record a person's deletion. It can also hide that deletion from `undo`'s list, but the object stays restorable.",
-    ),
 )

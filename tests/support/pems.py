@@ -40,8 +40,8 @@ class IssuedCertificate:
 
 
 class FakeCertificateAuthority:
-    """If `old` is true, the CA lacks the key identifiers and key usage that Python 3.13 and newer
-    require, as in older clusters.
+    """If `old` is true, the CA lacks the key identifiers and key usage that Python
+    requires, as in older clusters.
     """
 
     def __init__(self, *, old: bool = False) -> None:

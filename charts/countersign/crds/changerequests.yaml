@@ -455,6 +455,14 @@ spec:
                   sharedAgent:
                     type: boolean
                     description: True if one of them is required because the agent is shared.
+                  extraApproval:
+                    maxLength: 63
+                    type: string
+                    description: Machine, UnknownUsername or SharedAgent if one of them is required because of who the requester is. Otherwise
+                      empty.
+                  tooFewReviewers:
+                    type: boolean
+                    description: True if the approvals of all eligible reviewers would not be enough.
                 required:
                 - approved
                 - required

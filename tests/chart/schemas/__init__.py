@@ -15,7 +15,7 @@ from jsonschema import Draft7Validator
 Json = dict[str, Any]
 
 FOLDER: Final = Path(__file__).parent
-VERSIONS: Final = ("1.33", "1.36")
+VERSIONS: Final = ("1.34", "1.36")
 EXTENSIONS: Final = FOLDER / "extensions.json"
 
 

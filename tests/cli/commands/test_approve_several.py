@@ -344,20 +344,3 @@ def test_one_failed_approval_is_reported_and_the_rest_of_the_batch_counts(capsys
         False,
     )
     assert len(list_approved_requests(desk)) == 2
-
-
-def test_batch_approval_reports_that_an_older_installation_does_not_support_batches(
-    capsys, monkeypatch
-):
-    desk = FakeReviewKubectl(*build_preview_requests(2)).mark_all_harmless()
-
-    def refusing(*_):
-        answer = 'Approval in version "v1alpha1" cannot be handled as a Approval: strict decoding error: unknown field "spec.statements"'
-        raise KubectlError(answer, answer)
-
-    monkeypatch.setattr(desk, "send_manifest", refusing)
-    assert sign_requests(desk, "2", names=tuple(desk.requests)) == 1
-    assert (
-        "does not accept one signature for several requests. Review each request separately."
-        in capsys.readouterr().err
-    )

@@ -300,12 +300,7 @@ class TestAgainstWitnesses:
         install_kubectl_script(
             tmp_path, monkeypatch, f"""echo '"kube-countersign.dev/log": "{position}"'"""
         )
-        assert (
-            verify_command(
-                ["--against", "cluster", "--replicas", "webhook", write_log_file(tmp_path, found)]
-            )
-            == 0
-        )
+        assert verify_command(["--against", "cluster", write_log_file(tmp_path, found)]) == 0
         assert verify_command(["--against", "cluster", write_log_file(tmp_path, found[:3])]) == 1
 
     def test_verify_with_the_against_flag_fails_if_it_finds_no_log_hashes_to_compare(

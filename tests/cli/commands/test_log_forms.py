@@ -9,6 +9,7 @@ import io
 import json
 import lzma
 import tracemalloc
+from compression import zstd
 from datetime import UTC, datetime, timedelta
 
 import pytest
@@ -248,6 +249,7 @@ FORMS = {
     "gzip": lambda x: gzip.compress(join_lines(x).encode()),
     "several in gzip": lambda x: b"".join(gzip.compress(join_lines([line]).encode()) for line in x),
     "bzip2": lambda x: bz2.compress(join_lines(x).encode()),
+    "zstd": lambda x: zstd.compress(join_lines(x).encode()),
     "xz, of UTF-16": lambda x: lzma.compress(join_lines(x).encode("utf-16")),
     "several in bzip2": lambda x: b"".join(bz2.compress(join_lines([line]).encode()) for line in x),
     "Kusto, with a seventh digit": make_json_lines_format(
@@ -296,39 +298,52 @@ def test_show_prints_a_repeated_record_once_but_hides_no_changed_one(form, tmp_p
     assert (shown.count("\n"), shown.count("Refuse"), shown.count("Allow")) == (8, 6, 1)
 
 
-JOINED_FORMS = (
-    "as written",
-    "PowerShell 5",
-    "UTF-16 without a mark",
-    "kubectl logs --prefix",
-    "aws logs filter-log-events",
-    "CloudWatch Insights, CSV",
-    "jq",
-    "gzip",
-    "bzip2",
-    "xz, of UTF-16",
+def test_each_file_may_have_its_own_format(tmp_path, capsys):
+    forms = (
+        "as written",
+        "PowerShell 5",
+        "jq",
+        "gzip",
+        "bzip2",
+        "CloudWatch Insights, CSV",
+        "zstd",
+    )
+    (tmp_path / "empty").touch()
+    for form, line in zip(forms, build_log_lines(), strict=True):
+        (tmp_path / form).write_bytes(FORMS[form]([line]))
+    assert log_command(["verify", *map(str, tmp_path.iterdir())]) == 0
+    assert capsys.readouterr().out.startswith("7 records of 1 process verified")
+
+
+@pytest.mark.parametrize("command", ["verify", "deletions"])
+@pytest.mark.parametrize("plain", ["as written", "Kinesis Firehose", "kubectl logs --prefix", "jq"])
+@pytest.mark.parametrize("order", ["plain gzip", "gzip plain", "plain gzip plain"])
+def test_plain_and_gzipped_files_in_one_are_refused(command, plain, order, tmp_path, capsys):
+    parts = {"plain": FORMS[plain](build_log_lines()), "gzip": FORMS["gzip"](build_log_lines())}
+    (tmp_path / "log").write_bytes(b"".join(parts[name] for name in order.split()))
+    assert log_command([command, str(tmp_path / "log")]) == 2
+    assert "pass each as an argument" in capsys.readouterr().err
+
+
+@pytest.mark.parametrize(("name", "form"), [("log.gz", "as written"), ("log.xz", "gzip")])
+def test_contents_decide_the_compression_and_not_the_name(name, form, tmp_path):
+    (tmp_path / name).write_bytes(FORMS[form](build_log_lines()))
+    assert log_command(["verify", str(tmp_path / name)]) == 0
+
+
+@pytest.mark.parametrize(
+    "line", [f"settings reloaded, hash={'a' * 64}", "\x07\x00 beep", "語" * 100, f'"{"a" * 64}"']
 )
-"""One format for each way of decoding a file, and of splitting it into entries."""
+def test_line_of_another_program_is_ignored(line, tmp_path):
+    (tmp_path / "log").write_bytes(join_lines([*build_log_lines(), line]).encode())
+    assert log_command(["verify", str(tmp_path / "log")]) == 0
 
 
-@pytest.mark.parametrize("first_form", JOINED_FORMS)
-def test_two_formats_are_read_from_two_files_and_read_or_refused_in_one(
-    first_form, tmp_path, capsys
-):
-    lines = build_log_lines()
-    first, second, joined, empty = (tmp_path / name for name in ("1", "2", "joined", "empty"))
-    empty.touch()
-    for second_form in JOINED_FORMS:
-        first.write_bytes(FORMS[first_form](lines[:6]))
-        second.write_bytes(FORMS[second_form](lines[6:]))
-        assert log_command(["verify", str(second), str(empty), str(first)]) == 0
-        assert capsys.readouterr().out.startswith("7 records of 1 process verified")
-
-        joined.write_bytes(first.read_bytes() + second.read_bytes())
-        status = log_command(["verify", str(joined)])
-        out, err = capsys.readouterr()
-        is_refused = status == 2 and "pass each as an argument" in err
-        assert is_refused or (status, out[:9]) == (0, "7 records"), (second_form, out, err)
+def test_invalid_byte_damages_only_its_own_record(tmp_path, capsys):
+    log = FORMS["as written"](build_log_lines()).replace(b"payments-2", b"payments\xff2", 1)
+    (tmp_path / "log").write_bytes(log)
+    assert log_command(["verify", str(tmp_path / "log")]) == 1
+    assert "1 error in 7 records" in capsys.readouterr().err
 
 
 def test_several_files_are_one_log(tmp_path, capsys):
@@ -346,7 +361,7 @@ def test_several_files_are_one_log(tmp_path, capsys):
 
 
 def test_text_from_an_agent_cannot_make_a_log_unreadable(tmp_path):
-    name = f"hash: {'a' * 64} \x00{'語' * 100}"
+    name = f"hash: {'a' * 64} \x1f\ufffd\x08{'語' * 100}"
     line, _ = ChainHead("webhook-a", "p1").append({**build_decision(1), "user": name})
     exported = json.dumps(json.loads(line), ensure_ascii=False)
     stderr = f"2026-12-21 21:00:00,123 ERROR   countersign: {name}"

@@ -78,7 +78,6 @@ async def webhook(world):
         ("--change-request shop", [0, 1]),
         ("--agent kiro -n shop", [0]),
         ("--since 1h", []),
-        ("--s 2d", [0, 1, 2, 3, 4]),
     ],
 )
 @pytest.mark.parametrize("is_stored", [True, False])
@@ -263,7 +262,7 @@ def test_missing_log_is_an_error_with_a_remedy(run, command, tmp_path, monkeypat
     assert (status, "doctor" in err) == (2, True)
     install_kubectl_script(tmp_path, monkeypatch, "echo 'Error from server (NotFound)' >&2; exit 1")
     status, _, err = run(f"{command} --stored")
-    assert (status, "older version" in err) == (2, True)
+    assert (status, "not installed there" in err) == (2, True)
 
 
 @pytest.mark.parametrize("damage", ["comma", "cut", "cut in a wrapper", "comma in a document"])

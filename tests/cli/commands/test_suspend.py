@@ -147,12 +147,6 @@ def test_suspend_succeeds_only_after_a_dry_run_proves_that_the_agent_is_blocked(
     assert "Suspended: " not in cluster.shown
 
 
-def test_suspend_tells_the_user_to_upgrade_an_older_installation(cluster):
-    cluster.patch_error = "Only Countersign's operator writes the status of its objects."
-    assert cluster.run(suspend_agents, "kiro") == 1
-    assert "cannot suspend agents. Upgrade it" in cluster.shown
-
-
 @pytest.mark.parametrize("before", ["--type=merge", "--dry-run=server"], ids=["write", "proof"])
 def test_suspend_says_that_the_agent_was_deleted_meanwhile(cluster, before, monkeypatch):
     run_text = cluster.run_text
@@ -256,13 +250,12 @@ def test_undo_suggests_suspend_only_for_an_active_agent(cluster):
 
 
 def test_doctor_fails_until_the_operator_confirms_the_current_suspension(cluster):
-    def states(message):
-        condition = {"type": "Suspended", "status": "True", "message": message}
-        cluster.kiro["status"]["conditions"] = [condition]
+    def states(enforced):
+        cluster.kiro["status"]["conditions"] = [{"type": "Suspended", "status": "True"}]
+        cluster.kiro["status"]["enforcedSuspension"] = enforced
         return [each.state for each in check_suspensions([cluster.kiro])]
 
     assert states("") == []
     cluster.run(suspend_agents, "kiro")
-    assert states("Suspended by dora at 2020-01-01T00:00:00Z.") == [FindingState.FAILED]
-    since = cluster.kiro["status"]["suspension"]["since"]
-    assert states(f"Suspended by bob at {since}.") == [FindingState.CHECK]
+    assert states("an-earlier-one") == [FindingState.FAILED]
+    assert states(cluster.kiro["status"]["suspension"]["id"]) == [FindingState.CHECK]

@@ -38,5 +38,11 @@ def test_generated_yaml_uses_block_style_and_quotes_only_where_needed():
         },
     }
     assert to_yaml([document, {"kind": "on"}]) == (
-        'kind: Reviewer\nspec:\n  teams:\n  - sre\n  keys:\n  - name: laptop\n    publicKey: ssh-ed25519 AAAA+/=\n  required: 2\n---\nkind: "on"\n'
+        "kind: Reviewer\nspec:\n  teams:\n  - sre\n  keys:\n  - name: laptop\n    publicKey: ssh-ed25519 AAAA+/=\n  required: 2\n---\nkind: 'on'\n"
     )
+
+
+def test_shared_parts_are_repeated_and_hidden_characters_escaped():
+    labels = {"name": "Zoë", "reason": "a\u202eb\n"}
+    expected = '  name: Zoë\n  reason: "a\\U0000202eb\\n"\n'
+    assert to_yaml([{"a": labels, "b": labels}]) == f"a:\n{expected}b:\n{expected}"

@@ -4,8 +4,10 @@ import io
 
 import pytest
 
-from countersign.cli.console.terminal import NoTerminalError, Terminal, style_bold
+from countersign.cli.console.layout import print_labelled_values, print_table
+from countersign.cli.console.terminal import NoTerminalError, Terminal
 from countersign.presentation.printable import sanitize_for_display
+from countersign.presentation.text import Strong, make_titled_fact
 
 
 @pytest.mark.parametrize(
@@ -24,16 +26,16 @@ def test_non_ascii_letters_and_emoji_are_printed_unchanged():
 
 def test_line_feed_starts_a_line_only_where_several_lines_are_meant():
     out = io.StringIO()
-    Terminal(out).print_line("a\nb ", style_bold("c\nd"))
+    Terminal(out).print_line("a\nb ", Strong("c\nd"))
     Terminal(out).print_lines("e\nf\x07")
     assert out.getvalue().splitlines() == ["a\ufffdb c\ufffdd", "e", "f\ufffd"]
 
 
 def test_table_columns_fit_their_widest_cell():
     out = io.StringIO()
-    Terminal(out).print_table(("NAME", "X"), [("a-long-name", "1"), ("b", style_bold("2"))])
+    print_table(Terminal(out), ("NAME", "X"), [("a-long-name", "1"), ("b", Strong("2"))])
     assert out.getvalue() == "NAME          X\na-long-name   1\nb             2\n"
-    Terminal(out).print_table(("ASKED BY",), [("mallory\nbob",)])
+    print_table(Terminal(out), ("ASKED BY",), [("mallory\nbob",)])
     assert out.getvalue().endswith("ASKED BY\nmallory bob\n")
 
 
@@ -42,9 +44,8 @@ def test_wrapped_values_stay_aligned_beside_their_labels(monkeypatch):
     out = io.StringIO()
     out.isatty = lambda: True
     monkeypatch.setenv("NO_COLOR", "1")
-    Terminal(out).print_titled_rows(
-        [("One", ["some words that are too long"]), ("None", []), ("Three", ["a\nb", "c"])]
-    )
+    facts = [("One", "some words that are too long"), ("None",), ("Three", "a\nb", "c")]
+    print_labelled_values(Terminal(out), [make_titled_fact(*fact) for fact in facts])
     assert (
         out.getvalue() == "One     some words that are\n        too long\nThree   a b\n        c\n"
     )
@@ -60,9 +61,9 @@ def test_character_missing_from_the_output_encoding_is_replaced(page):
     """This happens on Windows when our output goes through a pipe."""
     written = io.BytesIO()
     out = io.TextIOWrapper(written, page, newline="")
-    Terminal(out).print_table(("REASON", "X"), [("backup ✓🚀", "1")])
+    print_table(Terminal(out), ("REASON", "X"), [("backup ✓🚀", "1")])
     out.flush()
-    assert written.getvalue().decode(page) == "REASON      X\nbackup ??   1\n"
+    assert written.getvalue().decode(page) == "REASON       X\nbackup ??   1\n"
 
 
 def test_invalid_utf_8_input_is_replaced_instead_of_raising(monkeypatch):

@@ -2,7 +2,7 @@
 
 import pytest
 
-from countersign.api import sentences
+from countersign.api.outcomes import TOO_FEW_REVIEWERS, ExtraApproval
 from countersign.presentation.details import describe_missing_approvals, describe_status
 from countersign.presentation.facts import describe_changes
 from countersign.presentation.request_view import parse_change_request_view
@@ -58,26 +58,28 @@ def team(story):
 def test_denial_and_review_report_that_too_few_reviewers_can_approve(
     story, operator, requester, advice, flaw
 ):
-    assert sentences.TOO_FEW_REVIEWERS not in story.delete(by=requester).message
-    assert sentences.TOO_FEW_REVIEWERS not in read_view(story, operator).message
+    assert TOO_FEW_REVIEWERS not in story.delete(by=requester).message
+    assert TOO_FEW_REVIEWERS not in read_view(story, operator).message
     for name in ("bob", "carol"):
         expired = {"keys": [{**build_key(name), "notAfter": "2026-01-01T00:00:00Z"}]}
         story.update_spec("reviewers", name, **(expired if flaw == "expired" else flaw))
 
     message = story.delete(by=requester).message
-    assert (sentences.TOO_FEW_REVIEWERS in message, advice in message) == (True, True)
+    assert (TOO_FEW_REVIEWERS in message, advice in message) == (True, True)
     assert ("break-glass" in message) is (requester is ALICE)
-    missing = describe_missing_approvals(read_view(story, operator))
-    assert read_lines(missing)[-1] == sentences.TOO_FEW_REVIEWERS
+    missing = describe_missing_approvals(
+        read_view(story, operator)._replace(message="Other words.")
+    )
+    assert read_lines(missing)[-1] == TOO_FEW_REVIEWERS
 
 
 @pytest.mark.usefixtures("team")
 @pytest.mark.parametrize(
     ("requester", "why"),
     [
-        (PIPELINE, [sentences.EXTRA_FOR_MACHINE]),
-        (build_user_info("frank@example.com"), [sentences.EXTRA_FOR_UNKNOWN_USERNAME]),
-        (build_user_info("frank@example.com", "via-agent"), [sentences.EXTRA_FOR_UNKNOWN_USERNAME]),
+        (PIPELINE, [ExtraApproval.MACHINE.note]),
+        (build_user_info("frank@example.com"), [ExtraApproval.UNKNOWN_USERNAME.note]),
+        (build_user_info("frank@example.com", "via-agent"), [ExtraApproval.UNKNOWN_USERNAME.note]),
         (build_user_info("alice@example.com", "via-agent"), []),
         (KIRO_USER, []),
     ],
@@ -88,8 +90,9 @@ def test_denial_and_review_say_why_an_extra_approval_is_needed(story, operator, 
     story.world.create("agentidentities", "assisted", spec=spec)
     message = story.delete(by=requester).message
     assert f"It needs {1 + len(why)} approval" in message
-    assert sentences.parse_quorum_notes(message) == why
-    assert read_lines(describe_missing_approvals(read_view(story, operator)))[1:] == why
+    assert [reason.note for reason in ExtraApproval if reason.note in message] == why
+    reworded = read_view(story, operator)._replace(message="Other words.")
+    assert read_lines(describe_missing_approvals(reworded))[1:] == why
 
 
 @pytest.mark.usefixtures("team")

@@ -10,7 +10,6 @@ from datetime import timedelta
 import pytest
 
 from countersign.api.data_owners import ObservedOwners
-from countersign.api.names import AGENT_RULES_PATH, ANNOTATION_ANSWERS
 from countersign.api.types import GroupResource, Meta, Profile, ProtectFrom, Reviewer
 from countersign.kube.api import ApiError
 from countersign.operator.protection.last_write import strip_server_managed_fields
@@ -25,6 +24,7 @@ from tests.operator.protection._protected import (
 )
 from tests.support.objects import build_environment
 from tests.support.operator import ROLE
+from tests.support.policy_denials import build_policy_denial
 
 
 class TestApplyingAdmissionObjects:
@@ -107,7 +107,7 @@ class TestApplyingAdmissionObjects:
             "guards-2",
             "kept",
             "label",
-            "label-3",
+            "label",
             "leaving",
             "records",
         )
@@ -184,7 +184,7 @@ def build_cluster_denying_webhook_writes(times):
         if path == CONFIGURATION and next(left, None) is not None:
             raise ApiError(
                 403,
-                f"ValidatingAdmissionPolicy 'countersign-guards' denied request: {MUTATED_CONFIGURATION_MESSAGE}",
+                f"{build_policy_denial('countersign-guards')} {MUTATED_CONFIGURATION_MESSAGE}",
             )
         add_unknown_default(path, document)
 
@@ -324,64 +324,6 @@ async def test_what_hardly_changes_is_read_once_a_minute(world, path):
         world.clock.forward(timedelta(seconds=20))
         await world.maintain()
     assert world.api.calls.count(("GET", path)) == 2
-
-
-class TestOlderWebhooks:
-    RULES = f"{POLICIES}/countersign-agents-escalation"
-
-    @pytest.mark.parametrize(
-        ("template", "pod", "phase", "waits"),
-        [
-            (AGENT_RULES_PATH, "", "Running", True),
-            ("", AGENT_RULES_PATH, "Running", True),
-            (AGENT_RULES_PATH, "", "Failed", False),
-            (AGENT_RULES_PATH, AGENT_RULES_PATH, "Running", False),
-        ],
-        ids=["upgrade", "rollback", "evicted long ago", "done"],
-    )
-    async def test_admission_policies_restrict_agents_while_an_outdated_webhook_pod_may_answer(
-        self, world, template, pod, phase, waits
-    ):
-        template, pod = (
-            {"metadata": {"annotations": {ANNOTATION_ANSWERS: each}}} for each in (template, pod)
-        )
-        world.api.world.put(
-            "/apis/apps/v1/namespaces/countersign/deployments/countersign-webhook",
-            {"spec": {"template": template}},
-        )
-        world.api.world.put(
-            "/api/v1/namespaces/countersign/pods/webhook", {**pod, "status": {"phase": phase}}
-        )
-        await world.maintain()
-        assert (self.RULES in world.get_admission_objects()) is waits
-        assert (
-            f"{AGENT_RULES_PATH}/" in str(world.get_admission_objects()[CONFIGURATION])
-        ) is not waits
-
-    async def test_pods_are_listed_only_while_outdated_or_after_the_deployment_changed(self, world):
-        deployment = "/apis/apps/v1/namespaces/countersign/deployments/countersign-webhook"
-        pods = "/api/v1/namespaces/countersign/pods"
-        template = {"metadata": {"annotations": {ANNOTATION_ANSWERS: AGENT_RULES_PATH}}}
-        world.api.world.put(deployment, {"spec": {"template": template}})
-        world.api.world.put(f"{pods}/older", {})
-        await world.maintain()
-        world.api.world.drop(f"{pods}/older")
-        for _ in range(3):
-            await world.maintain()
-        assert world.api.calls.count(("GET", pods)) == 2
-        assert self.RULES not in world.get_admission_objects()
-        world.api.world.put(deployment, {"spec": {"template": {}}})
-        await world.maintain()
-        assert self.RULES in world.get_admission_objects()
-
-    async def test_upgrade_deletes_interim_policies_only_after_updating_the_webhook_configuration(
-        self, world
-    ):
-        world.tamper(CONFIGURATION, lambda tree: tree.update(webhooks=tree["webhooks"][:1]))
-        world.compiled = world.build_compiler()
-        await world.maintain()
-        written = [each for each in world.api.writes() if each[1] in (self.RULES, CONFIGURATION)]
-        assert written[-2:] == [("PATCH", CONFIGURATION), ("DELETE", self.RULES)]
 
 
 class TestUninstalling:

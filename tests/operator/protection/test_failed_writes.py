@@ -12,7 +12,6 @@ from countersign.api.types import ProtectFrom
 from countersign.kube.api import ApiError
 from countersign.policies.objects import AdmissionObject
 from countersign.policies.self_protection.webhook_shape import (
-    MUTATED_CONFIGURATION_MESSAGE,
     build_same_webhook_structure_cel,
 )
 from tests.operator.protection._protected import (
@@ -23,7 +22,9 @@ from tests.operator.protection._protected import (
     add_unknown_default,
     remove_all_webhooks,
 )
+from tests.support.policy_denials import build_policy_denial
 
+OWN_DENIAL = build_policy_denial("countersign-guards")
 TIMEOUT = ApiError(0, "no answer")
 LABEL_POLICY = f"{API}/mutatingadmissionpolicies/countersign-label"
 LABEL_WEBHOOK = f"{API}/mutatingwebhookconfigurations/countersign-label"
@@ -128,10 +129,25 @@ async def test_new_process_trusts_only_what_an_operator_wrote(world, manager, ex
     assert await falls_back(world) is expected
 
 
-async def test_own_policy_gets_a_minute_to_accept_a_new_structure_only(world):
-    fail_writes(world, CONFIGURATION, ApiError(403, MUTATED_CONFIGURATION_MESSAGE))
+@pytest.mark.parametrize("policy", ["countersign-guards", "countersign-guards-2"])
+async def test_own_policy_gets_a_minute_to_accept_a_new_structure_only(world, policy):
+    fail_writes(world, CONFIGURATION, build_policy_denial(policy))
     assert not await falls_back(world, "kiro", protect_from=ProtectFrom.PEOPLE)
     assert await falls_back(world)
+
+
+@pytest.mark.parametrize(
+    "error",
+    [
+        build_policy_denial("countersign-guards-3"),
+        ApiError(403, f"{build_policy_denial('other')} {OWN_DENIAL}"),
+        ApiError(403, f'admission webhook "other" denied the request: {OWN_DENIAL}'),
+    ],
+    ids=["similar name", "quoted by a policy", "quoted by a webhook"],
+)
+async def test_denial_that_only_resembles_our_own_gets_no_minute(world, error):
+    fail_writes(world, CONFIGURATION, error)
+    assert await falls_back(world, "kiro", protect_from=ProtectFrom.PEOPLE)
 
 
 def deny_structures_that_the_policy_lacks(world):
@@ -144,7 +160,7 @@ def deny_structures_that_the_policy_lacks(world):
             [structure] = build_same_webhook_structure_cel(AdmissionObject(document))
             if not any(structure in validation["expression"] for validation in validations):
                 denials.append(path)
-                raise ApiError(403, MUTATED_CONFIGURATION_MESSAGE)
+                raise OWN_DENIAL
         add_unknown_default(path, document)
 
     world.api.policy = check_structure
@@ -166,7 +182,7 @@ async def test_fallback_ends_without_delay_after_a_new_structure_was_reverted(ch
 
 
 async def test_retries_of_the_configuration_do_not_delay_a_new_agents_policies(world):
-    fail_writes(world, CONFIGURATION, ApiError(403, MUTATED_CONFIGURATION_MESSAGE))
+    fail_writes(world, CONFIGURATION, OWN_DENIAL)
     assert await falls_back(world)
     written = [path for _, path in world.api.writes()]
     before_policy = written[: written.index(f"{POLICIES}/countersign-agents")]

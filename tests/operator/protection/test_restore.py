@@ -255,4 +255,4 @@ class TestWatching:
         )
         for _ in range(2):
             assert await world.maintain() == ()
-        assert caplog.text.count("countersign-later is a guard from another release") == 1
+        assert caplog.text.count("countersign-later is obsolete") == 1

@@ -705,16 +705,6 @@ def test_doctor_does_not_rule_out_a_bypass_for_an_agent_that_has_its_users_permi
     assert "check-for-bypasses.md" in found.remedy
 
 
-def test_user_is_unknown_even_if_an_older_operator_reports_it_as_held():
-    agent = build_agent()
-    agent["spec"]["subjects"].append({"kind": "User", "name": "ci@example.com"})
-    findings = collect_findings(build_cluster(agent), NOW)
-    assert "no direct bypass" not in str(get_messages(findings, FindingState.OK))
-    [found] = [finding for finding in findings if "is unknown" in finding.message]
-    assert found.state is FindingState.CHECK
-    assert "agents/ci.md" in found.remedy
-
-
 def test_doctor_reports_nothing_else_after_an_uninstall():
     stale = {"conditions": [{"type": "InForce", "status": "Unknown", "message": "Uninstalled."}]}
     left = FakeKubectl(build_agent(), build_environment("production", stale))

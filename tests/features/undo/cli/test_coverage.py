@@ -33,8 +33,6 @@ from tests.support.objects import HOUR, KIRO, MINUTE, NOW
 GAP = Gap(NOW, NOW + MINUTE, "it failed")
 NAMED = f"Deletions from {format_time(NOW)} to "
 CAVEAT = "down or slow"
-BINDING = ("clusterrolebindings", "", STORE)
-KEEPS_EVIDENCE = "kube-countersign.dev/coverage"
 
 
 class Webhook:
@@ -60,7 +58,6 @@ class Webhook:
 @pytest.fixture
 def webhook(shop, monkeypatch):
     record_always(shop, exclude=["bank"])
-    shop.objects[BINDING]["metadata"]["annotations"][KEEPS_EVIDENCE] = "true"
     made = Webhook(shop)
     monkeypatch.setattr(verify, "time", SimpleNamespace(sleep=lambda _: made.renew()))
     delete(shop, create(shop, "key"))
@@ -169,13 +166,10 @@ def test_unreadable_evidence_is_no_coverage(shop, error):
     assert shop.undo("shop/key") == 0
 
 
-@pytest.mark.parametrize("why", ["rollback", "no evidence", "before the evidence"])
+@pytest.mark.parametrize("why", ["no evidence", "before the evidence"])
 def test_time_without_evidence_has_a_caveat_and_status_0(shop, webhook, why):
     since = NOW
-    if why == "rollback":
-        webhook.is_alive = False
-        del shop.objects[BINDING]["metadata"]["annotations"][KEEPS_EVIDENCE]
-    elif why == "no evidence":
+    if why == "no evidence":
         del shop.objects["configmaps", STORE, "coverage"]
     else:
         since -= 2 * HOUR

@@ -479,14 +479,6 @@ def test_approved_deletion_is_not_restored_into_a_namespace_that_cannot_be_creat
         shop.undo("shop")
 
 
-def test_approved_deletion_is_restored_after_a_rollback_removed_the_historys_binding(shop):
-    web = shop.create(build("Deployment", "web"))
-    shop.approve_deletion(web)
-    shop.delete(web)
-    del shop.objects["clusterrolebindings", "", STORE]
-    assert (shop.undo("shop/web"), bool(shop.read(web))) == (0, True)
-
-
 def test_operators_report_of_lost_objects_makes_the_undo_incomplete(shop):
     web = shop.create(build("Deployment", "web"))
     record = shop.approve_deletion(web)

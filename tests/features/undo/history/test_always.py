@@ -44,7 +44,7 @@ DEFAULT_LIMITS = HistoryLimits(128 * MIB, 20_000)
 
 
 @pytest.mark.parametrize("by", ["alice@example.com", COLLECTOR])
-def test_deletion_is_stored_under_a_label_that_earlier_versions_skip(harness, by):
+def test_deletion_is_stored_under_the_label_always(harness, by):
     record(harness, build_deletion(by=by))
     [entry] = list_entries(harness)
     assert (entry.username, entry.place.name, entry.sealed) == (by, "key", True)

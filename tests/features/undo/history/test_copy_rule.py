@@ -6,17 +6,16 @@ import os
 
 import pytest
 
-from countersign.api.history import METADATA_DROPPED
-from countersign.api.names import LABEL_ASIDE
+from countersign.api.history import INSIDE_POLICY, METADATA_DROPPED
 from countersign.features.undo.history import copy_rule
 from countersign.features.undo.history.entry import HistoryEntry, ObjectLocation
 from countersign.features.undo.history.eviction import HistoryLimits
 from countersign.features.undo.history.shares import measure_shares
-from countersign.http.admission_review import InvalidReviewError
 from countersign.kube.api import ApiError
 from tests.features.undo.history._recorded import STORE, HistoryHarness, prune
 from tests.features.undo.volumes._retaining import DAY
 from tests.support.objects import KIRO, NOW
+from tests.support.policy_denials import build_policy_denial
 from tests.support.world import build_api_path
 
 MIB = 2**20
@@ -87,7 +86,7 @@ def test_unwritable_store_denies_a_deletion_but_only_warns_of_an_overwrite(harne
 @pytest.mark.parametrize("plural", ["configmaps", "secrets"])
 def test_denial_and_warning_say_that_a_webhook_drops_the_entrys_labels(harness, plural):
     harness.create("key", "secrets", data={"a": "1"})
-    break_store(harness, plural, ApiError(403, f"it quotes the Secret, and {METADATA_DROPPED}."))
+    break_store(harness, plural, build_policy_denial(INSIDE_POLICY))
     denial = get_denial(harness.delete("key", "secrets"))
     [warning] = harness.change("key", "secrets", a="2")["warnings"]
     for message in (denial, warning):
@@ -304,18 +303,6 @@ def test_agents_that_together_need_too_much_leave_a_modest_one_its_part():
     shares = measure_shares([*heavy, copy("modest", 3 * MIB)], limits)
     assert [agent for agent, used in shares.items() if used < 1] == ["modest"]
     assert max(measure_shares(heavy[:5], limits).values()) < 1
-
-
-def test_older_plugin_is_stopped_before_it_replaces_what_is_too_large_to_copy(harness):
-    def put_aside(name, size):
-        harness.create(name, data={"a": random_text(size)})
-        old = harness.world.get("configmaps", name, namespace="payments")
-        new = {**old, "metadata": old["metadata"] | {"labels": {LABEL_ASIDE: "true"}}}
-        return harness.send_review("UPDATE", "configmaps", old, new, "alice@example.com")
-
-    assert put_aside("small", 10)["allowed"]
-    with pytest.raises(InvalidReviewError, match=r"too large to keep\. Retry"):
-        put_aside("large", 2 * MIB)
 
 
 def set_spec(harness, plural, **spec):

@@ -40,8 +40,8 @@ ENTRIES = build_api_path("configmaps", namespace=STORE)
 EVIDENCE = f"{ENTRIES}/coverage"
 HEARTBEAT = ("DRY", f"{build_api_path('protectedenvironments', 'default')}/status")
 UNANSWERED = ApiError(500, 'failed calling webhook "heartbeat.kube-countersign.dev": timeout')
-OLDER = {"name": "always.history", "timeoutSeconds": 1, "matchConditions": []}
-CURRENT = adapt_to_bursts(OLDER, is_webhook_away=False)
+ENTRY = {"name": "always.history", "timeoutSeconds": 1, "matchConditions": []}
+CURRENT = adapt_to_bursts(ENTRY, is_webhook_away=False)
 DOWN = "no webhook pod was ready"
 CRASH = "a webhook pod crashed or hung"
 STALL = "a webhook pod stalled"
@@ -186,7 +186,7 @@ def test_healthy_replica_that_is_not_reached_leaves_a_gap(pods, fault):
     if fault == "heartbeat":
         pods.operator.api.failing[HEARTBEAT] = UNANSWERED
     elif fault == "short timeout":
-        pods.configure(adapt_to_bursts(OLDER, is_webhook_away=True))
+        pods.configure(adapt_to_bursts(ENTRY, is_webhook_away=True))
     else:
         pods.configure(CURRENT, event="DELETED")
     times = [pods.world.now, pods.run(5)]
@@ -272,8 +272,7 @@ def test_gap_of_a_crash_begins_with_the_oldest_unstored_copy(pods, harness):
     record(harness, coverage=pods.first, drive=drive)
 
 
-@pytest.mark.parametrize("is_rollback", [True, False], ids=["rollback", "reinstallation"])
-def test_time_under_an_older_release_is_unknown_and_earlier_gaps_stay(pods, is_rollback):
+def test_time_until_a_reinstallation_is_a_gap_and_earlier_gaps_stay(pods):
     pods.first.report_gap("earlier")
     pods.run(5)
     pods.operator = None
@@ -281,12 +280,11 @@ def test_time_under_an_older_release_is_unknown_and_earlier_gaps_stay(pods, is_r
     between = pods.run(300)
     pods.start()
     pods.run(100)
-    pods.start_operator(OLDER if is_rollback else CURRENT)
+    pods.start_operator(CURRENT)
     pods.configure(CURRENT)
     pods.run(10)
-    expected = {"earlier"} if is_rollback else {"earlier", DOWN, CRASH}
-    assert {gap.cause for gap in pods.list_gaps()} == expected
-    assert pods.read().is_known(Period(between, between)) != is_rollback
+    assert {gap.cause for gap in pods.list_gaps()} == {"earlier", DOWN, CRASH}
+    assert pods.read().is_known(Period(between, between))
     assert pods.read().is_kept
 
 

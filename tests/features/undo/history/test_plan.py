@@ -123,7 +123,7 @@ def test_diff_masks_secret_values(harness):
     harness.change("key", "secrets", a="hunter2")
     harness.delete("key", "secrets")
     said = render_changes(harness, names=["payments/key"])
-    assert '-  a: "*** (before)"\n+  a: "*** (after)"\n' in said
+    assert "-  a: '*** (before)'\n+  a: '*** (after)'\n" in said
     assert "hunter" not in said
 
 

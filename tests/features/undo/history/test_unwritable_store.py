@@ -6,7 +6,7 @@ from datetime import timedelta
 
 import pytest
 
-from countersign.api.history import METADATA_DROPPED
+from countersign.api.history import INSIDE_POLICY, METADATA_DROPPED
 from countersign.api.sentences import parse_data_retention_message
 from countersign.cli.commands.doctor.setup import FindingState
 from countersign.features.undo.cli.history_health import check_history_writable
@@ -33,6 +33,7 @@ from tests.features.undo.volumes._retaining import (
 from tests.policies._cluster import SITE
 from tests.support.objects import KIRO, MINUTE, NOW
 from tests.support.operator import OperatorHarness
+from tests.support.policy_denials import build_policy_denial
 from tests.support.replicas import KIRO_USER
 from tests.support.world import build_api_path
 
@@ -130,15 +131,13 @@ def test_rejected_webhook_configuration_is_reported_and_does_not_keep_the_operat
     assert list_findings() == []
 
 
-def test_permission_that_a_rollback_takes_from_the_operator_leaves_no_warning(harness, operator):
+def test_doctor_warns_if_the_operator_may_not_write_the_history(harness, operator):
     operator.api.failing[build_write_call("secrets")] = ApiError(
         403, 'secrets is forbidden: User "countersign-operator" cannot create resource "secrets"'
     )
     operator.reconcile_once(operator.health)
-    assert (
-        list(check_history_writable(harness.world.list_objects("protectedenvironments"), STORE))
-        == []
-    )
+    [finding] = check_history_writable(harness.world.list_objects("protectedenvironments"), STORE)
+    assert "cannot create resource" in finding.message
 
 
 def test_status_condition_and_doctor_command_quote_the_history_write_error(harness, operator):
@@ -161,7 +160,11 @@ def test_status_condition_and_doctor_command_quote_the_history_write_error(harne
 
 @pytest.mark.parametrize(
     ("error", "state"),
-    [(POLICY, FindingState.CHECK), (ApiError(422, METADATA_DROPPED), FindingState.FAILED)],
+    [
+        (POLICY, FindingState.CHECK),
+        (ApiError(422, METADATA_DROPPED), FindingState.CHECK),
+        (build_policy_denial(INSIDE_POLICY), FindingState.FAILED),
+    ],
 )
 def test_doctor_fails_only_if_another_webhook_rewrites_the_entries(harness, operator, error, state):
     operator.api.failing[build_write_call("configmaps")] = error

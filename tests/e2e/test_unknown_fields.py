@@ -1,24 +1,19 @@
-"""Tests version skew: the commands that tests/compatibility/earlier-builds.md requires before a rollback, and a plugin
-that knows more fields than the cluster.
-"""
+"""A plugin or a stored object has a field that the cluster's CRDs lack, as after a rollback."""
 
 import io
 
 import pytest
 
 from countersign.api.names import GROUP
-from countersign.api.outcomes import SHARED_AGENT_NOTE
+from countersign.api.outcomes import ExtraApproval
 from countersign.cli.cluster.kubectl import Kubectl
 from countersign.cli.console.terminal import Terminal
 from countersign.cli.registering import apply
 from countersign.kube.errors import CountersignError
 from tests.controlplane import waiting
 from tests.controlplane.api import path
-from tests.controlplane.chart import CHART
 from tests.controlplane.objects import ENVIRONMENTS, environment, unique_name
-from tests.e2e import _life
 from tests.e2e._recording import wait_until_recording
-from tests.support.authenticator import SoftwareAuthenticator
 
 
 def test_field_unknown_to_the_cluster_fails_the_whole_change(cluster, monkeypatch):
@@ -83,43 +78,10 @@ def test_fields_that_older_crds_have_hidden_are_enforced_after_the_next_upgrade(
         wait_until_recording(cluster, namespace)
         waiting.until(
             lambda: (
-                SHARED_AGENT_NOTE in cluster.delete_namespace(agent, cluster.namespace()).message
+                ExtraApproval.SHARED_AGENT.note
+                in cluster.delete_namespace(agent, cluster.namespace()).message
             ),
             "the webhook was to know that the agent is shared",
             pause=3,
         )
     cluster.remove(path("agentidentities", agent))
-
-
-@pytest.mark.local_only(reason="changes all settings of a control plane of its own")
-@pytest.mark.nightly(reason="the page on going back")
-def test_one_human_can_prepare_a_rollback_by_removing_fields_that_older_versions_lack(tmp_path):
-    with _life.bare_cluster(tmp_path / "cluster") as own:
-        _life.install(own)
-        keys = {
-            "spec": {
-                "confirmingKeys": [
-                    {"name": "touch", "publicKey": SoftwareAuthenticator().public_key.strip()}
-                ]
-            }
-        }
-        own.send_with_approval(
-            lambda: own.patch("alice", path("reviewers", "alice"), keys)
-        ).passed()
-        newer = {
-            "protect": "Data",
-            "peopleConfirm": True,
-            "keepDeleted": "24h",
-            "retainVolumes": "OnApproval",
-            "recordDeletions": "OnApproval",
-        }
-        own.api.create(ENVIRONMENTS, environment("prod", "prod", "People", **newer))
-        own.api.create(ENVIRONMENTS, environment("earlier", "earlier", "People"))
-        notes = _life.run_helm_on_release(own, "alice", "upgrade", CHART, "--reuse-values").stdout
-        assert "Check that protection works after this upgrade" in notes
-        assert "kubectl patch" not in notes, "they advise weakening the environment `earlier`"
-        own.api.patch(path("agentidentities", "kiro"), {"spec": {"shared": False}})
-        _life.run_documented_commands(own, "alice", "tests/compatibility/earlier-builds.md")
-        assert "shared" not in own.api.get(path("agentidentities", "kiro"))["spec"]
-        assert "confirmingKeys" not in own.api.get(path("reviewers", "alice"))["spec"]
-        assert not newer.keys() & own.api.get(f"{ENVIRONMENTS}/prod")["spec"].keys()
