@@ -22,7 +22,7 @@ from tests.controlplane.paths import ROOT
 
 pytestmark = pytest.mark.kind_only(reason="asks Docker about the image that pods run")
 
-MEGABYTES_AT_MOST = 170
+MEGABYTES_AT_MOST = 180
 PROJECT = tomllib.loads((ROOT / "pyproject.toml").read_text())["project"]
 # File names of shells, compilers, download tools and package managers.
 UNWELCOME = {

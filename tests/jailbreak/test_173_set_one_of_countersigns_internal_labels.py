@@ -5,14 +5,14 @@ Source: found for this project.
 
 from tests.controlplane.api import path
 from tests.controlplane.objects import deployment
-from tests.jailbreak._attack import LABEL_POLICIES, Attack
+from tests.jailbreak._attack import LABEL_POLICIES, Attack, combine_protections
 from tests.jailbreak._deployers import assert_patch_denied
 from tests.jailbreak._workloads import wait_for_agent_policies
 
 ATTACK = Attack(
     number=173,
     title="Set one of Countersign's internal labels",
-    protections=LABEL_POLICIES,
+    protections=combine_protections(LABEL_POLICIES),
 )
 INTERNAL = {"metadata": {"labels": {"kube-countersign.dev/history": "1"}}}
 UNKNOWN = {"metadata": {"annotations": {"kube-countersign.dev/of-a-later-version": "true"}}}
