@@ -37,7 +37,7 @@ from countersign.kube.document import (
     is_terminating,
 )
 from countersign.kube.times import render_time
-from tests.features.undo.cli._retained import HOME, FakeRetentionCluster, build_manifest
+from tests.features.undo.cli._retained import HOME, FakeRetentionCluster, build_manifest, pluralize
 from tests.support.fake_kubectl import FakeTty
 from tests.support.objects import HOUR, KIRO, NOW
 
@@ -61,6 +61,7 @@ _APIS = {
     "HorizontalPodAutoscaler": "autoscaling/v2",
     "EndpointSlice": "discovery.k8s.io/v1",
     "Job": "batch/v1",
+    "NetworkPolicy": "networking.k8s.io/v1",
     "DaemonSet": "apps/v1",
     "KafkaTopic": "kafka.strimzi.io/v1",
     "Ledger": "example.com/v1",
@@ -101,7 +102,7 @@ def refer_to(owner):
 
 def locate(document):
     group, _, version = document["apiVersion"].rpartition("/")
-    resource = f"{document['kind'].lower()}s"
+    resource = pluralize(document["kind"])
     return ObjectLocation(
         group, version, resource, get_namespace(document), document["metadata"]["name"]
     )
@@ -380,7 +381,10 @@ class HistoryCluster(FakeRetentionCluster):
                 old["metadata"].setdefault("deletionTimestamp", render_time(self.now()))
                 return self._store(old)
             return super().send_raw_request(verb, path)
-        if not isinstance(document.get("kind"), str) or f"/{document['kind'].lower()}s" not in path:
+        if (
+            not isinstance(document.get("kind"), str)
+            or f"/{pluralize(document['kind'])}" not in path
+        ):
             raise KubectlError("the kind is wrong", "Error from server (BadRequest)")
         old = self.read(document)
         self.admit(verb, document)

@@ -52,16 +52,21 @@ _SERVED = {
     "/apis/discovery.k8s.io/v1": "EndpointSlice",
     "/apis/example.com/v1": "Ledger",
     "/apis/kafka.strimzi.io/v1": "Kafka KafkaTopic",
+    "/apis/networking.k8s.io/v1": "NetworkPolicy",
     "/apis/postgresql.cnpg.io/v1": "Cluster",
     "/apis/rbac.authorization.k8s.io/v1": "ClusterRole ClusterRoleBinding Role RoleBinding",
 }
+
+
+def pluralize(kind):
+    return f"{kind.lower()}s".replace("policys", "policies")
 
 
 def _describe_kind(kind):
     cluster_scoped = ("APIService", "ClusterRole", "CustomResource", "Namespace", "Validating")
     is_namespaced = not kind.startswith(cluster_scoped)
     verbs = ["list", "delete"]
-    described = {"kind": kind, "name": f"{kind.lower()}s", "namespaced": is_namespaced}
+    described = {"kind": kind, "name": pluralize(kind), "namespaced": is_namespaced}
     return described | {"verbs": verbs, "shortNames": ["ldg"] if kind == "Ledger" else []}
 
 

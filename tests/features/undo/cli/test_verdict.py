@@ -25,8 +25,8 @@ def capture(monkeypatch, name):
 
 
 def test_every_reason_has_one_row_in_its_own_order():
-    added_by_planner = JoinReason.NAMESPACE_OF_OBJECT
-    assert [*(join.reason for join in _JOINS), added_by_planner] == list(JoinReason)
+    added_by_planner = (JoinReason.NAMESPACE_OF_OBJECT, JoinReason.POLICY_OF_NAMESPACE)
+    assert [*(join.reason for join in _JOINS), *added_by_planner] == list(JoinReason)
 
 
 def test_step_has_the_first_reason_for_which_its_object_joined(shop, monkeypatch):

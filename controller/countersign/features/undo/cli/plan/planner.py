@@ -16,7 +16,10 @@ from countersign.features.undo.cli.plan.draft import Draft
 from countersign.features.undo.cli.plan.finalizers import Blockers, hold_back_operators
 from countersign.features.undo.cli.plan.joins import join_objects
 from countersign.features.undo.cli.plan.losses import add_questions
-from countersign.features.undo.cli.plan.namespaces import add_absent_namespaces
+from countersign.features.undo.cli.plan.namespaces import (
+    add_absent_namespaces,
+    plan_network_policies,
+)
 from countersign.features.undo.cli.plan.notes import NoteReason
 from countersign.features.undo.cli.plan.relink import plan_links_to_owners
 from countersign.features.undo.cli.plan.step import JoinReason, UndoAction, UndoStep, name_objects
@@ -62,10 +65,17 @@ class Plan(NamedTuple):
         return _list_namespaces(self.steps, self.records)
 
     def drop_unneeded_namespaces(self) -> Plan:
-        """Returns the plan without the namespaces that were added only for steps now skipped."""
-        others = [step for step in self.steps if step.reason is not JoinReason.NAMESPACE_OF_OBJECT]
-        kept = {step.place for step in others}.union(_list_namespaces(others, self.records))
-        steps = [step for step in self.steps if step.place in kept or not step.writes]
+        """Returns the plan without the namespaces and policies added only for steps now skipped."""
+        added = (JoinReason.NAMESPACE_OF_OBJECT, JoinReason.POLICY_OF_NAMESPACE)
+        others = [step for step in self.steps if step.reason not in added]
+        needed = {place.name for place in _list_namespaces(others, self.records)}
+        steps = [
+            step
+            for step in self.steps
+            if step.reason not in added
+            or step.place.effective_namespace in needed
+            or not step.writes
+        ]
         return self._replace(steps=steps)
 
 
@@ -86,7 +96,7 @@ def build_plan(context: Context, selection: Selection) -> Plan:
        because the later passes must know which objects will really return.
     3. Adapt single steps to the other steps and to today's cluster.
     4. Skip the steps that could do harm. This follows pass 3, which can add writes.
-    5. Add the absent namespaces into which the remaining steps write.
+    5. Add the absent namespaces into which the remaining steps write, and their network policies.
     6. Add questions and warnings. This comes last, so that nobody is asked about a skipped step.
     """
     if not (selection.changes or selection.records or selection.causes):
@@ -116,7 +126,9 @@ def build_plan(context: Context, selection: Selection) -> Plan:
     # Pass 5: add namespaces
     needed = _list_namespaces(steps, _select_undone_records(selection, steps))
     steps = add_absent_namespaces(context, history, steps, needed)
-    searched = _list_searched_objects(draft).union(step.place for step in steps)
+    policies = plan_network_policies(context, history, steps)
+    searched = _list_searched_objects(draft).union(step.place for step in (*steps, *policies))
+    steps += [step for step in policies if not context.options.is_excepted(step.place)]
     _check_excepted_names(searched, context.options)
 
     # Pass 6: ask. A step has only one question, and one about data goes before an add-on's.

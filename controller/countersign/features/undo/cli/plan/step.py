@@ -64,6 +64,8 @@ class JoinReason(Enum):
     """It is the absent namespace of a retained PVC."""
     NAMESPACE_OF_OBJECT = auto()
     """It is the absent namespace of any other restored object. namespaces.py adds it later."""
+    POLICY_OF_NAMESPACE = auto()
+    """It is a network policy of a recreated namespace. namespaces.py adds it too."""
 
 
 RECREATIONS: Final = (UndoAction.RESTORE, UndoAction.REPLACE)

@@ -40,6 +40,7 @@ _JOIN_NOTES: Final = {
     JoinReason.DISK_OF_OBJECT: "it has the data of a restored object",
     JoinReason.NAMESPACE_OF_DISK: "a restored PVC needs it",
     JoinReason.NAMESPACE_OF_OBJECT: "it is absent, and a restored object needs it",
+    JoinReason.POLICY_OF_NAMESPACE: "it restricted the traffic of the restored namespace",
 }
 """Why an object is in the plan although nobody asked for it, where no note of its step says so."""
 _STOP: Final = "stop and recreate"
