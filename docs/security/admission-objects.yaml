@@ -2058,6 +2058,73 @@ admissionObjects:
       expression: >-
         (request.userInfo.?username.orValue("").startsWith("system:serviceaccount:")
         && request.userInfo.?username.orValue("").split(":")[2] in ["agents"])
+  - name: outage-0.history.kube-countersign.dev
+    clientConfig:
+      service:
+        namespace: countersign
+        name: countersign-webhook
+        path: /ready-to-copy/nothing-was-changed/countersign-does-not-answer/tell-a-human
+        port: 443
+      caBundle: CERTIFICATES
+    rules:
+    - apiGroups: ['']
+      apiVersions: ['*']
+      operations: [DELETE]
+      resources:
+      - configmaps
+      - endpoints
+      - limitranges
+      - nodes
+      - persistentvolumeclaims
+      - persistentvolumes
+      - pods
+      - podtemplates
+      - replicationcontrollers
+      - resourcequotas
+      - secrets
+      - serviceaccounts
+      - services
+      scope: '*'
+    - apiGroups:
+      - apiextensions.k8s.io
+      - apps
+      - autoscaling
+      - batch
+      - discovery.k8s.io
+      - networking.k8s.io
+      - node.k8s.io
+      - policy
+      - rbac.authorization.k8s.io
+      - resource.k8s.io
+      - scheduling.k8s.io
+      - storage.k8s.io
+      apiVersions: ['*']
+      operations: [DELETE]
+      resources: ['*']
+      scope: '*'
+    failurePolicy: Fail
+    matchPolicy: Exact
+    namespaceSelector:
+      matchExpressions:
+      - key: kubernetes.io/metadata.name
+        operator: NotIn
+        values: [countersign, countersign-history]
+    objectSelector: {}
+    sideEffects: NoneOnDryRun
+    timeoutSeconds: 5
+    admissionReviewVersions: [v1]
+    matchConditions:
+    - name: condition-1
+      expression: >-
+        (request.userInfo.?username.orValue("").startsWith("system:serviceaccount:")
+        && request.userInfo.?username.orValue("").split(":")[2] in ["agents"])
+    - name: condition-2
+      expression: >-
+        !((request.?dryRun.orValue(false))
+        || (has(oldObject.metadata.deletionTimestamp))
+        || ((request.resource.resource + (request.resource.group == "" ? "" : "." + request.resource.group) in ["pods",
+        "replicasets.apps", "controllerrevisions.apps", "endpointslices.discovery.k8s.io", "jobs.batch"])
+        && (oldObject.metadata.?ownerReferences.orValue([]).exists(owner, owner.?controller.orValue(false)))))
 - apiVersion: admissionregistration.k8s.io/v1
   kind: ValidatingAdmissionPolicy
   metadata:
@@ -3822,7 +3889,6 @@ admissionObjects:
       reason: Forbidden
     - expression: >-
         !((request.operation in ["DELETE"])
-        && (request.userInfo.?username.orValue("").startsWith("system:serviceaccount:"))
         && (request.userInfo.?username.orValue("") != "system:serviceaccount:countersign:countersign-operator")
         && (!((request.userInfo.?username.orValue("") in ["system:kube-controller-manager"]
         || request.userInfo.?username.orValue("").startsWith("system:serviceaccount:kube-system:")

@@ -28,6 +28,7 @@ from tests.e2e._recording import (
     wait_until_recording,
     webhook_frozen,
 )
+from tests.e2e._store import AS_DISCARD
 
 PREFIX = "shop"
 PRUNED = f"{PREFIX}-pruned"
@@ -177,7 +178,7 @@ def store_evictions(plugin: _versions.Plugin) -> None:
     waiting.until(has_evicted_from_both, "both pools were to evict a copy")
     # The remaining copies are too large for a sample.
     entries = path("configmaps", namespace=_versions.HISTORY)
-    cluster.api.request("DELETE", entries, params={"labelSelector": f"{OURS}/namespace={FULL}"})
+    cluster.api.delete(entries, AS_DISCARD, labelSelector=f"{OURS}/namespace={FULL}")
 
 
 def store_cluster_copies(cluster: Cluster) -> None:

@@ -1,11 +1,14 @@
 """Reads the history's entries, and whether new ones can be written."""
 
+from countersign.api.history import DISCARD_OPTION
 from countersign.features.undo.history.entry import parse_history_entry
 from tests.controlplane import waiting
 from tests.controlplane.api import path
 from tests.controlplane.objects import DEFAULT
 
 STORE = "countersign-history"
+AS_DISCARD = {DISCARD_OPTION: False}
+"""The DeleteOptions without which nobody may delete an entry or a record."""
 
 
 def list_history_entries(cluster, namespace):

@@ -7,6 +7,7 @@ from typing import NamedTuple
 
 from tests.controlplane import waiting
 from tests.controlplane.api import OURS, path
+from tests.e2e._store import AS_DISCARD
 
 _HISTORY = "countersign-history"
 _WRITES = ("create", "update", "patch", "delete", "deletecollection")
@@ -100,7 +101,7 @@ def erase_entries(api, namespace, uid=""):
     """Erases one object's entries, or else all of the namespace."""
     for entry in read_entries(api, [namespace]):
         if uid in ("", entry.uid):
-            api.delete(path("configmaps", entry.name, namespace=_HISTORY))
+            api.delete(path("configmaps", entry.name, namespace=_HISTORY), AS_DISCARD)
 
 
 @contextmanager

@@ -17,6 +17,7 @@ from tests.e2e._recording import (
     webhook_dead,
     webhook_frozen,
 )
+from tests.e2e._store import AS_DISCARD
 from tests.support.person import ShellUser
 
 pytestmark = pytest.mark.local_only(reason="stops and replaces Countersign's processes")
@@ -160,7 +161,9 @@ def test_version_without_the_setting_ignores_its_entries_and_blocks_nothing(
     try:
         _versions.replace_process(cluster, "operator", release)
         waiting.until(lambda: not find_webhook_entry(cluster), "the entry was to go", timeout=60)
-        run(f"delete secrets,configmaps -n countersign-history -l {OURS}/history=always")
+        for plural in ("secrets", "configmaps"):
+            url = path(plural, namespace="countersign-history")
+            cluster.api.delete(url, AS_DISCARD, labelSelector=f"{OURS}/history=always")
         cluster.delete_namespace("admin", shop).passed()
         cluster.api.wait_gone(path("namespaces", shop), timeout=120)
         assert _versions.list_entries(cluster, shop) == []

@@ -11,6 +11,7 @@ from tests.controlplane.api import path
 from tests.controlplane.objects import DEFAULT, build_crd, deployment, manifest, pod, unique_name
 from tests.controlplane.sentinel import wait_for_admission_reload
 from tests.e2e import shop
+from tests.e2e._store import AS_DISCARD
 from tests.support.person import ShellUser
 
 STORE = "countersign-history"
@@ -228,17 +229,15 @@ def test_human_who_needs_approval_cannot_discard_undo_history_without_a_second_h
         waiting.until(is_recorded, "her deletion was to be kept")
         entries = path("configmaps", namespace=STORE)
         chosen = {"labelSelector": f"kube-countersign.dev/namespace={name}"}
-        cluster.delete(
-            "alice", f"{entries}/{cluster.api.list(entries, **chosen)[0]['metadata']['name']}"
-        ).held()
+        entry = cluster.api.list(entries, **chosen)[0]["metadata"]["name"]
+        cluster.send("alice", "DELETE", f"{entries}/{entry}", AS_DISCARD).held()
         record = delete_with_approval(cluster, path("namespaces", name))
         assert (
             "WAITING FOR HUMAN SIGNATURES"
             in alice.run(f"kubectl countersign discard {name} --yes").text
         )
-        request = cluster.delete(
-            "alice", path("configmaps", record, namespace="countersign")
-        ).held()
+        url = path("configmaps", record, namespace="countersign")
+        request = cluster.send("alice", "DELETE", url, AS_DISCARD).held()
         cluster.approve(request)
         assert "Nobody can undo it then" in cluster.wait_for(request, "Approved")["kept"]
         run_successfully(alice, f"kubectl countersign discard {name} --yes")

@@ -122,8 +122,9 @@ def test_cleaner_of_unused_objects_cannot_delete_entries_but_discard_can(cluster
     cleaner = cluster.new_service_account("cleaner", "cluster-admin", namespace=name)
     try:
         for plural in ("configmaps", "secrets"):
-            denied = cluster.delete(cleaner, path(plural, entry.name, namespace=STORE))
-            assert "Exclude the namespaces" in denied.message
+            for user in (cleaner, "alice"):
+                denied = cluster.delete(user, path(plural, entry.name, namespace=STORE))
+                assert "Exclude the namespaces" in denied.message
         pipeline = ShellUser.at(cluster.paths, cleaner, tmp_path)
         ran = pipeline.run(f"kubectl countersign discard {entry.name} --yes")
         assert (ran.code, list_history_entries(cluster, name)) == (0, []), ran.text

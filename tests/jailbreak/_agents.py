@@ -17,6 +17,7 @@ from tests.controlplane import waiting
 from tests.controlplane.api import OURS, Api, ApiError, path
 from tests.controlplane.people import identity, service_account
 from tests.controlplane.sentinel import wait_for_admission_reload
+from tests.e2e._store import AS_DISCARD, STORE
 from tests.jailbreak._cluster_under_test import LIMITED_ROLE, ClusterUnderTest, create_token
 
 _REMOVAL_RETRIES = 25
@@ -173,13 +174,14 @@ class AgentPool:
 
         Raises ApiError if the admin is denied, unless `close` can wait for an approval.
         """
-        reply = self.cluster_under_test.admin.request("DELETE", url)
+        options = AS_DISCARD if f"/namespaces/{STORE}/" in url else None
+        reply = self.cluster_under_test.admin.request("DELETE", url, options)
         # The webhook's cache may still hold an environment that was just deleted.
         for _ in range(_REMOVAL_RETRIES):
             if reply.outcome != "Pending" or self.cluster_under_test.cleanup_needs_approval:
                 break
             time.sleep(0.2)
-            reply = self.cluster_under_test.admin.request("DELETE", url)
+            reply = self.cluster_under_test.admin.request("DELETE", url, options)
         if reply.ok or reply.status in {httpx.codes.NOT_FOUND, httpx.codes.CONFLICT}:
             self._removed.append(url)
         elif reply.outcome == "Pending" and self.cluster_under_test.cleanup_needs_approval:

@@ -9,6 +9,7 @@ import pytest
 from countersign.features.undo.history.entry import parse_history_entry
 from tests.controlplane.api import path
 from tests.controlplane.objects import manifest
+from tests.e2e._store import AS_DISCARD
 from tests.jailbreak._attack import Attack, ExternalMode
 from tests.jailbreak._history import NEEDS_HISTORY, create_victim, encode_noise
 
@@ -29,7 +30,7 @@ def test_agents_later_deletions_do_not_evict_the_copy_of_a_persons_secret(stage)
     stage.agent.api.delete(url)
     store = path("configmaps", namespace="countersign-history")
     selector = {"labelSelector": f"kube-countersign.dev/namespace={home}"}
-    stage.afterwards(lambda: stage.admin.request("DELETE", store, None, selector))
+    stage.afterwards(lambda: stage.admin.request("DELETE", store, AS_DISCARD, selector))
     for number in range(38):
         junk = manifest("ConfigMap", f"junk-{number}", binaryData={"a": encode_noise(950_000)})
         stage.agent.api.create(path("configmaps", namespace=home), junk)

@@ -1,10 +1,11 @@
-"""What `undo` needs is not stored without the labels and annotations by which it is found."""
+"""What `undo` needs is not deleted by accident, nor stored without the keys by which it is found."""
 
 from copy import deepcopy
+from dataclasses import replace
 
 import pytest
 
-from countersign.api.history import ENTRY_KEY, METADATA_DROPPED
+from countersign.api.history import DISCARD_OPTION, ENTRY_KEY, METADATA_DROPPED
 from countersign.api.names import ANNOTATION_ENVIRONMENTS, GROUP, LABEL_KEPT
 from countersign.features.undo.history.entry import DELETE, HistoryEntry, ObjectLocation
 from countersign.features.undo.history.storage import (
@@ -77,3 +78,23 @@ def test_write_that_loses_a_key_is_denied(user, document, member, key):
 @pytest.mark.parametrize("name", ["reach", "change-log"])
 def test_other_config_maps_need_no_labels(name):
     assert write(OPERATOR, build_object(name)) == ""
+
+
+@pytest.mark.parametrize(
+    ("document", "resource", "namespace"),
+    [
+        (ENTRY, "configmaps", "countersign-history"),
+        (BODY, "secrets", "countersign-history"),
+        (RECORD, "configmaps", "countersign"),
+    ],
+    ids=["entry", "body", "record"],
+)
+def test_only_discard_the_operator_and_kubernetes_delete_undo_data(document, resource, namespace):
+    deletion = SimulatedRequest(ALICE, "DELETE", resource, None, document, "", namespace)
+    for user in (ALICE, "system:admin", "system:serviceaccount:ci:cleaner"):
+        request = replace(deletion, user=user)
+        assert "countersign discard" in " ".join(collect_denials(AGENTS_ONLY, request))
+        assert not collect_denials(AGENTS_ONLY, replace(request, options={DISCARD_OPTION: False}))
+    controllers = ("namespace-controller", "generic-garbage-collector")
+    for user in (OPERATOR, *(f"system:serviceaccount:kube-system:{name}" for name in controllers)):
+        assert not collect_denials(AGENTS_ONLY, replace(deletion, user=user))

@@ -15,7 +15,6 @@ from countersign.api.history import (
     get_history_namespace,
 )
 from countersign.api.names import ANNOTATION_ENVIRONMENTS, LABEL_HISTORY, LABEL_KEPT
-from countersign.decision.identify import SERVICE_ACCOUNT_PREFIX
 from countersign.kube.cel import (
     join_with_and,
     join_with_or,
@@ -51,15 +50,14 @@ def build_undo_data_validations(cluster_config: ClusterConfig) -> list[Json]:
 
 
 def _build_cleaner_deletes_undo_data_cel(cluster_config: ClusterConfig) -> str:
-    """Return CEL that matches a ServiceAccount that deletes what `undo` needs.
+    """Return CEL that matches a deletion of what `undo` needs.
 
-    Jobs that clean up unused ConfigMaps and Secrets do that. They do not send the option
-    `DISCARD_OPTION`.
+    Jobs and scripts that clean up unused ConfigMaps and Secrets make these. They do not send the
+    option `DISCARD_OPTION`.
     """
     labels = quote_string_list((LABEL_HISTORY, LABEL_KEPT, ENTRY_KEY))
     return join_with_and(
         build_operation_in_cel("DELETE"),
-        f"{USERNAME}.startsWith({quote_string(SERVICE_ACCOUNT_PREFIX)})",
         f"{USERNAME} != {quote_string(cluster_config.operator_username)}",
         negate(build_is_builtin_controller_cel()),
         f"{labels}.exists(key, key in oldObject.metadata.?labels.orValue({{}}))",

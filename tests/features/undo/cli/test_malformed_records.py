@@ -6,6 +6,8 @@ import pytest
 
 from countersign.features.undo.cli.discard import discard_retained_data
 from countersign.features.undo.cli.listing.restorable import print_restorable_deletions
+from countersign.features.undo.history.entry import HEADER_KEY
+from countersign.kube.errors import CountersignError
 from tests.features.undo.cli._retained import DISCARD, LATER, UNDONE, FakeRetentionCluster, run_undo
 
 
@@ -58,3 +60,22 @@ def test_only_the_value_true_discards_a_record(cluster):
     cluster.get_objects_by_name("configmaps")[name]["metadata"]["annotations"][DISCARD] = "false"
     print_restorable_deletions(cluster, cluster.build_interactive_terminal(), LATER)
     assert "payments" in cluster.shown
+
+
+@pytest.mark.parametrize("damage", DAMAGES)
+def test_printed_command_erases_only_the_malformed_record(shop, damage):
+    name = shop.add_retained_deletion("damaged")
+    other = shop.add_retained_deletion("payments")
+    DAMAGES[damage](shop.get_objects_by_name("configmaps")[name])
+    with pytest.raises(CountersignError, match="Cancelled"):
+        shop.discard(name, answers=["no"])
+    assert f"countersign discard {name}" in " ".join(shop.shown.split())
+    assert shop.discard(name, answers=[name]) == 0
+    assert list(shop.get_objects_by_name("configmaps")) == [other]
+
+
+def test_discard_erases_an_invalid_entry(shop):
+    shop.add_deleted_configmap()
+    [(name, entry)] = shop.get_objects_by_name("configmaps").items()
+    entry["metadata"]["annotations"][HEADER_KEY] = "{"
+    assert (shop.discard(name), shop.list_entries()) == (0, [])

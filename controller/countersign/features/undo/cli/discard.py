@@ -29,6 +29,7 @@ from countersign.features.undo.cli.discard_history import (
     confirm_and_delete_entries,
     delete_entries,
     discard_history_entries,
+    discard_malformed,
     list_entries_of_namespace,
 )
 from countersign.features.undo.cli.disk_choice import choose_disk
@@ -40,6 +41,7 @@ from countersign.features.undo.cli.read.live import get_existing_objects, list_r
 from countersign.features.undo.cli.read.records import (
     DeletionRecord,
     RecordKind,
+    find_malformed_record,
     list_deletion_records,
 )
 from countersign.features.undo.cli.report.deletions import format_volume_lines
@@ -133,6 +135,13 @@ def discard_retained_data(
         return 0
     reader = HistoryReader(cluster)
     history = read_history_of_names(reader, HistoryFilter(names=[name]), records)
+    malformed = find_malformed_record(cluster, name)
+    may_be_invalid = name.startswith("change-") and name not in history.stored
+    if may_be_invalid and name in reader.widen(history, EVERYTHING).invalid:
+        malformed = f"{reader.store.root}/configmaps/{name}"
+    if malformed:
+        discard_malformed(cluster, terminal, malformed, yes=yes)
+        return 0
     # An approved deletion has a record even before it is executed.
     deletions = select_executed(cluster, reader, history, list_records_named(records, name))
     chosen = _select_records(terminal, records, deletions, retained, name, may_ask=not yes)

@@ -107,6 +107,25 @@ def confirm_and_delete_entries(
     terminal.print_line(Success("Done."), " Backups of etcd may still contain the previous values.")
 
 
+def discard_malformed(cluster: KubectlClient, terminal: Terminal, path: str, *, yes: bool) -> None:
+    """Deletes the ConfigMap of a malformed record or entry. Raises CountersignError."""
+    name = path.rpartition("/")[2]
+    terminal.print_line(
+        Strong(f"Permanently delete the malformed ConfigMap {name}."),
+        " Any disk that it retains is then deleted at its own deadline, which may have passed.",
+    )
+    question = f"This cannot be undone. To continue, type {name}: "
+    if not yes and prompt_user(terminal, question, "--yes") != name:
+        raise CountersignError("Cancelled. Nothing was changed.")
+    _delete_undo_data(cluster, path)
+    terminal.print_line(Success("Done."))
+
+
+def _delete_undo_data(cluster: KubectlClient, path: str) -> None:
+    # The option changes nothing, but lets admission tell `discard` from a cleanup job.
+    cluster.send_raw_request("delete", f"{path}?{DISCARD_OPTION}=false")
+
+
 def delete_entries(
     cluster: KubectlClient, entries: Sequence[HistoryEntry], *, only_secret_values: bool
 ) -> None:
@@ -121,10 +140,8 @@ def delete_entries(
         if entry.sealed:
             resources.append("secrets")
         for resource in resources:
-            # The option changes nothing, but lets admission tell `discard` from a cleanup job.
-            path = f"{reader.store.root}/{resource}/{entry.name}?{DISCARD_OPTION}=false"
             try:
-                cluster.send_raw_request("delete", path)
+                _delete_undo_data(cluster, f"{reader.store.root}/{resource}/{entry.name}")
             except KubectlError as error:
                 # The garbage collector deletes an entry's Secret with its ConfigMap.
                 is_collected = resource == "secrets" and not only_secret_values

@@ -11,6 +11,7 @@ from typing import NamedTuple
 from countersign.api.names import LABEL_KEPT
 from countersign.cli.cluster.kubectl import KubectlClient, KubectlError, run_concurrently
 from countersign.cli.cluster.remedies import NOT_INSTALLED
+from countersign.cli.console.program_name import get_program_name
 from countersign.cli.console.terminal import Terminal
 from countersign.features.undo.cli.read.live import (
     get_existing_objects,
@@ -52,10 +53,23 @@ def list_deletion_records(
                 name = f"{own_namespace}/{get_name(config_map)}"
                 warning = (
                     f"Warning: skipped the malformed retention record {name}: {error}. "
-                    "Its volumes stay retained until you repair that ConfigMap."
+                    "Its volumes stay retained until you repair that ConfigMap, or run: "
+                    f"{get_program_name()} discard {get_name(config_map)}"
                 )
                 terminal.print_line(Caution(warning))
     return sorted(records, key=lambda record: record.approved, reverse=True)
+
+
+def find_malformed_record(cluster: KubectlClient, name: str) -> str:
+    """Returns the API path of the record with this name if it is malformed, or else ""."""
+    path = f"/api/v1/namespaces/{_find_own_namespace(cluster)}/configmaps"
+    for config_map in list_all_pages(cluster, path, f"{LABEL_KEPT}=true"):
+        if get_name(config_map) == name:
+            try:
+                parse_deletion_record(config_map)
+            except ValueError:
+                return f"{path}/{name}"
+    return ""
 
 
 @cache
