@@ -41,8 +41,7 @@ glassAhead: 5m
 history:
   # Whether to record the history. If false, only volumes and their PVCs can be restored.
   enabled: true
-  # What happens to an agent's write if the history's webhook gives no answer. Ignore allows it without a copy. Fail denies it, so an outage stops
-  # agents' writes in all namespaces (docs/operations/outages.md).
+  # Which of an agent's writes are denied while the webhook is down. Ignore: deletions that need a copy. Fail: all (docs/operations/outages.md).
   failurePolicy: Ignore
   # The history's size limit in etcd, in MiB. Records of exec can add a twentieth to it, and recordDeletions: Always a quarter.
   sizeMiB: 128

@@ -64,6 +64,26 @@ async def test_history_is_not_found_without_its_secret_path(app):
     assert statuses == dict.fromkeys(paths, 404)
 
 
+async def test_deletion_is_denied_until_the_history_can_answer(story, app):
+    connection = SimpleNamespace(
+        client_name="kube-apiserver",
+        record_activity=lambda: None,
+        web=SimpleNamespace(draining=False),
+    )
+
+    async def serve(scope, receive, send):
+        await app({**scope, "state": {"connection": connection}}, receive, send)
+
+    async def is_allowed():
+        answer = await http.post("/ready-to-copy/advice", content=build_admission_review())
+        return answer.json()["response"]["allowed"]
+
+    async with httpx.AsyncClient(transport=httpx.ASGITransport(serve), base_url="http://x") as http:
+        assert not await is_allowed()
+        story.world.create("namespaces", get_history_namespace("countersign"))
+        assert await is_allowed()
+
+
 async def test_answer_to_the_heartbeat_names_the_stopped_watches(story):
     app = build_webhook_app(
         story.add_replica().services, list_stopped_watches=lambda: ["roles (403)"]

@@ -265,18 +265,11 @@ class LoadGenerator:
             content_type="application/merge-patch+json",
         )
         actor.pause()
-        # Only the webhook can determine that this is the agent's own work.
-        if who is TrafficKind.AGENTS:
-            actor.ask(
-                TrafficKind.GUARDED,
-                f"delete {name}",
-                self._ledger.signed,
-                "DELETE",
-                f"{deployments}/{name}",
-            )
-        else:
-            actor.ordinary(who, "DELETE", f"{deployments}/{name}")
-        actor.ordinary(who, "DELETE", f"{maps}/{name}")
+        for url in (f"{deployments}/{name}", f"{maps}/{name}"):
+            if who is TrafficKind.AGENTS:  # An agent's deletions need the webhook.
+                actor.ask(TrafficKind.GUARDED, f"delete {name}", self._ledger.signed, "DELETE", url)
+            else:
+                actor.ordinary(who, "DELETE", url)
 
     # --- an approved deletion ------------------------------------------------------------------
 

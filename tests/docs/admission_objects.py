@@ -67,6 +67,7 @@ _WEBHOOKS = {
     HISTORY: {
         "agents-N": "An agent deletes an object.",
         "writes-N": "An agent creates, changes or evicts an object.",
+        "outage-N": "An agent's deletion needs a copy. With `history.failurePolicy=Fail`, any of its writes.",
         "people": "A person writes in a namespace where people's requests require approval.",
         "(namespaces|dependents)": "An object is deleted as part of an approved deletion. This includes deletions by Kubernetes' own controllers.",
         "(namespaces|dependents)-overdue": "An approved deletion has waited for the webhook for an hour, and may now continue without being recorded.",
@@ -115,7 +116,7 @@ _POLICIES = {
         ),
         "agents-inside": (
             "Always",
-            "Denies agents' writes to Countersign's namespaces, and stops cleanup jobs from deleting what `undo` needs there. It also denies a write that drops the labels by which `undo` finds it.",
+            "Denies agents' writes to Countersign's namespaces, and lets only `discard` delete what `undo` needs there. It also denies a write that drops the labels by which `undo` finds it.",
         ),
         "agent-tokens": (
             "With agents",

@@ -219,7 +219,7 @@ def test_authorizer_outage_denies_only_restricted_agent_requests(cluster, author
             api.create(
                 path("configmaps", namespace="agents"), {"metadata": {"name": f"{name}-{agent}"}}
             )
-            api.delete(path("configmaps", f"{name}-{agent}", namespace="agents"))
+            cluster.api.delete(path("configmaps", f"{name}-{agent}", namespace="agents"))
             assert api.request("GET", path("pods", namespace="agents")).ok
         assert alice.request(
             "DELETE",

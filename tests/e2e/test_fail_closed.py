@@ -7,6 +7,7 @@ covers repair with helm, on a cluster with nodes.
 
 import pytest
 
+from tests.controlplane import waiting
 from tests.controlplane.api import path
 from tests.controlplane.objects import AGENT, CREATED_BY, deployment, manifest
 
@@ -68,3 +69,19 @@ def test_during_an_outage_everybody_deploys_and_humans_can_delete(cluster, preci
     cluster.delete_namespace("alice", own).passed()
     cluster.api.wait_gone(path("namespaces", own), timeout=60)
     assert_agents_cannot_delete(cluster, precious)
+
+
+def test_agent_deletes_nothing_that_would_have_been_copied(cluster, precious):
+    configs, pods = path("configmaps", namespace=precious), path("pods", namespace=precious)
+    cluster.api_as("alice").create(configs, manifest("ConfigMap", "hers"))
+    secret = cluster.api.get(path("namespaces", "countersign-history"))["metadata"]["uid"]
+    for url in (f"{configs}/hers", configs):
+        denial = cluster.delete("kiro", url).message
+        assert "tell-a-human" in denial
+        assert secret not in denial
+    cluster.patch("kiro", f"{configs}/hers", {"data": {"a": "b"}}).passed()
+    cluster.delete("alice", f"{configs}/hers").passed()
+
+    cluster.api.create(path("deployments", namespace=precious), deployment("restarted"))
+    [pod, *_] = waiting.until(lambda: cluster.api.list(pods), "the Deployment was to get a pod")
+    cluster.delete("kiro", f"{pods}/{pod['metadata']['name']}").passed()

@@ -107,7 +107,8 @@ def test_failure_policy_fail_stops_only_agents_writes(own):
     url = path("configmaps", "probe", namespace="probe")
     with webhook_dead(own):
         for answer in (own.patch("rogue", url, {"data": {"a": "b"}}), own.delete("rogue", url)):
-            assert ".history.kube-countersign.dev" in answer.body["message"]
+            assert ".history.kube-countersign.dev" in answer.message
+            assert "/history/" not in answer.message
         own.patch("alice", url, {"data": {"a": "b"}}).passed()
         delete_secret(own)
         own.sign_and_submit(request, reject="still in use").passed()

@@ -214,7 +214,8 @@ def test_agent_can_run_jobs_under_the_default_or_its_own_serviceaccount(workplac
     )
     workplace.kiro("create", "job", "at-once", "--from=cronjob/nightly")
     workplace.kiro("patch", "cronjob/nightly", "--type=merge", "-p", '{"spec": {"suspend": true}}')
-    workplace.kiro("delete", "job,cronjob" if workplace.webhook else "job", "--all", "--wait=false")
+    if workplace.webhook:
+        workplace.kiro("delete", "job,cronjob", "--all", "--wait=false")
 
 
 def test_agent_can_deploy_an_exporter_with_cluster_wide_read_access(workplace):
@@ -235,12 +236,16 @@ def test_agent_can_deploy_an_exporter_with_cluster_wide_read_access(workplace):
         f"--serviceaccount={workplace.namespace}:{name}",
     )
     workplace.kiro("create", "-f", "-", stdin=as_yaml(deployment(name, name)))
-    workplace.kiro("delete", "clusterrole,clusterrolebinding", name)
+    user = "kiro" if workplace.webhook else "admin"
+    deleted = workplace.cluster.kubectl(user, "delete", "clusterrole,clusterrolebinding", name)
+    assert deleted.returncode == 0, deleted.stderr
 
 
 def test_agent_can_install_and_upgrade_a_helm_release(workplace):
     release = unique_name("shop")
     command = ["upgrade", "--install", release, SHOP, "--namespace", workplace.namespace]
+    if not workplace.webhook:  # Helm deletes the hook's Job, which needs a copy.
+        command.append("--no-hooks")
     for replicas in (3, 1):
         with simulate_kubelet(workplace.cluster, workplace.namespace):
             answer = workplace.cluster.helm(

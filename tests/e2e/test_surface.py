@@ -61,6 +61,8 @@ def perform_everyday_writes(cluster, user, namespace, *, held=False):
         return bool(sets and sets[0]["spec"]["replicas"] == 2)
 
     waiting.until(has_scaled_up, "the deployment controller was to follow")
+    if user == "kiro" and held:  # The agent's deletions would need a copy.
+        return
     for url in (
         f"{configs}/settings",
         f"{jobs}/once",

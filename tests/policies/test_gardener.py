@@ -22,10 +22,12 @@ from countersign.api.types import (
 from countersign.features.undo.history.webhook_configuration import (
     ApprovedDeletionTargets,
     build_history_webhooks,
+    build_outage_webhooks,
 )
 from countersign.policies.shards import split_identities_into_cel_shards
 from tests.policies._cluster import DEFAULT, GOLD, IDENTITIES, SITE, find_webhook_configuration
 from tests.support.agent_rules import compile_admission_objects
+from tests.support.objects import build_snapshot
 
 NEEDED = {
     "": "pods configmaps endpoints secrets serviceaccounts services nodes namespaces",
@@ -91,11 +93,15 @@ def test_history_webhook_fails_open_for_writes_on_clusters_that_hibernate():
         replace(SITE, may_hibernate=True),
         split_identities_into_cel_shards(IDENTITIES).shards,
     )
+    hooks = build_history_webhooks(
+        site, shards, ["apps"], signed, path="/", protects_from_people=False
+    )
+    hooks += build_outage_webhooks(
+        site, shards, ["apps"], build_snapshot(ONLY_DATA), denies_all_writes=False
+    )
     assert [
         hook["name"].partition(".")[0]
-        for hook in build_history_webhooks(
-            site, shards, ["apps"], signed, path="/", protects_from_people=False
-        )
+        for hook in hooks
         if hook["failurePolicy"] == "Fail"
         and any(rule["operations"] != ["DELETE"] for rule in hook["rules"])
     ] == []

@@ -25,6 +25,7 @@ from countersign.features.undo.history.webhook_configuration import (
     ALWAYS_PATH,
     OPERATORS_PATH,
     PATH,
+    READY_PATH,
 )
 from countersign.http.admission_review import decode_admission_review
 from countersign.http.review_route import create_admission_review_router
@@ -74,6 +75,14 @@ def add_undo_to_webhook(context: WebhookContext) -> WebhookExtension:
         context.log_attempt(review)
         return await endpoint.answer_review(review)
 
+    ready_router = create_admission_review_router(
+        answer_unreadable=lambda header, _status: endpoint.confirm_readiness(header)
+    )
+
+    @ready_router.post(READY_PATH)
+    async def confirm_readiness(request: Request) -> Response:
+        return await endpoint.confirm_readiness(decode_admission_review(await request.body()))
+
     always = AlwaysRecorder(
         dependencies.state,
         dependencies.clock,
@@ -93,6 +102,7 @@ def add_undo_to_webhook(context: WebhookContext) -> WebhookExtension:
     return WebhookExtension(
         routers=[
             router,
+            ready_router,
             build_deletion_router(always, coverage, ALWAYS_PATH, ALWAYS_CLUSTER_PATH),
             build_deletion_router(always, coverage, OPERATORS_PATH, is_beside_approval=True),
         ],

@@ -146,32 +146,21 @@ def test_agents_write_reaches_one_entry_of_the_history(kind, operation):
     assert list_called_webhooks(configuration, replace(sent, user="alice@example.com")) == []
 
 
-@pytest.mark.parametrize("policy", ["Ignore", "Fail"])
-def test_agents_change_outwaits_a_stall_that_is_too_short_for_a_gap(policy):
+def test_agents_change_outwaits_a_stall_that_is_too_short_for_a_gap():
     shards = split_identities_into_cel_shards(IDENTITIES).shards
     arguments = (SITE, [*shards, *shards], ["apps"], ApprovedDeletionTargets())
-    entries = build_history_webhooks(
-        *arguments, path="/", protects_from_people=True, agents_failure_policy=policy
-    )
+    entries = build_history_webhooks(*arguments, path="/", protects_from_people=True)
     timeouts = {entry["name"].partition(".")[0]: entry["timeoutSeconds"] for entry in entries}
     for name in ("agents", "writes"):
         assert timeouts[f"{name}-0"] == timeouts[f"{name}-1"] == 10
     assert timeouts["people"] == 2
 
 
-def test_failure_policy_changes_only_the_entries_of_agents():
+def test_entries_of_agents_never_show_the_secret_path_in_an_error():
     shards = split_identities_into_cel_shards(IDENTITIES).shards
     arguments = (SITE, shards, ["apps", "kube-countersign.dev"], ApprovedDeletionTargets())
-    usual = build_history_webhooks(*arguments, path="/", protects_from_people=True)
-    strict = build_history_webhooks(
-        *arguments, path="/", protects_from_people=True, agents_failure_policy="Fail"
-    )
-    changed = [entry for entry in strict if entry not in usual]
-    assert {entry["name"].partition(".")[0]: entry["failurePolicy"] for entry in changed} == {
-        "agents-0": "Fail",
-        "writes-0": "Fail",
-    }
-    assert "countersign" not in str([entry["rules"] for entry in changed]), "revocations pass"
+    entries = build_history_webhooks(*arguments, path="/", protects_from_people=True)
+    assert {entry["failurePolicy"] for entry in entries} == {"Ignore"}
 
 
 @pytest.mark.parametrize(

@@ -91,6 +91,14 @@ class HistoryEndpoint:
             raise
         return HttpReply(HTTPStatus.OK, encode_admission_response(request.uid, answer))
 
+    async def confirm_readiness(self, request: Request) -> HttpReply:
+        """Allow a write if this replica has what /history needs to record it, or else deny it."""
+        answer = _ALLOW
+        if not self.get_path():
+            answer = deny_on_internal_error("the history cannot record this change for undo now.")
+        encoded = encode_admission_response(request.uid, answer)
+        return HttpReply(HTTPStatus.OK, encoded, decided=answer.allowed)
+
     async def answer_unreadable_review(
         self, header: Request, status: HTTPStatus
     ) -> HttpReply | None:

@@ -2,7 +2,7 @@
 
 It selects the changes that the API server sends to the history (docs/operations/undo.md).
 
-Ordinary work is allowed while the webhook is down, unless `history.failurePolicy` denies that of
+Ordinary work is allowed while the webhook is down, except what `build_outage_webhooks` denies to
 agents. Objects that are deleted under an approval wait for the webhook, which is the exception to
 invariant 9 of docs/architecture.md. The webhook entry for discarding retained data also
 fails closed.
@@ -24,10 +24,11 @@ from countersign.api.names import (
     LABEL_HISTORY,
     LABEL_KEPT,
     LABEL_PROTECTED,
+    OUTAGE_HINT_PATH,
 )
 from countersign.api.protected_kinds import CRDS
-from countersign.api.types import ProtectFrom
-from countersign.decision.snapshot import Snapshot
+from countersign.api.types import Mode, ProtectedEnvironment, ProtectFrom
+from countersign.decision.snapshot import EnvironmentIndex, Snapshot
 from countersign.features.undo.history.always_scope import RecordedNamespaces
 from countersign.features.undo.history.entry import HEADER_KEY
 from countersign.features.undo.history.kinds import (
@@ -64,6 +65,8 @@ ALWAYS_PATH: Final = "/deletions"
 ALWAYS_CLUSTER_PATH: Final = "/cluster-deletions"
 OPERATORS_PATH: Final = "/operator-deletions"
 """The path for the deletions of operator_scope.py, whose headers get the key `besideApproval`."""
+READY_PATH: Final = "/ready-to-copy"
+"""The path at which the webhook only confirms that it can answer at PATH. It has no secret."""
 _NAMESPACE_NAME_LABEL: Final = "kubernetes.io/metadata.name"
 _SCALES: Final = ResourceRule(
     "apps", ["deployments/scale", "replicasets/scale", "statefulsets/scale"], ["UPDATE"]
@@ -95,12 +98,19 @@ _DEPLOYER_KEYS: Final = (
     ("labels", "kustomize.toolkit.fluxcd.io/name"),
 )
 """The labels and annotations by which Helm, Argo CD and Flux track their objects."""
+_IS_DRY_RUN: Final = "request.?dryRun.orValue(false)"
 _IS_TERMINATING: Final = "has(oldObject.metadata.deletionTimestamp)"
+_IS_RECREATED: Final = join_with_and(
+    'request.resource.resource + (request.resource.group == "" ? "" : "." + request.resource.group) '
+    f"in {quote_string_list(RECREATED_BY_CONTROLLERS)}",
+    "oldObject.metadata.?ownerReferences.orValue([])"
+    ".exists(owner, owner.?controller.orValue(false))",
+)
 _WRITES: Final = ("CREATE", "UPDATE")
 # Seconds.
 _DELETION_TIMEOUT: Final = 5
 BURST_TIMEOUT: Final = 10
-NO_DRY_RUN: Final = build_named_match_condition("no-dry-run", "!request.?dryRun.orValue(false)")
+NO_DRY_RUN: Final = build_named_match_condition("no-dry-run", f"!{_IS_DRY_RUN}")
 
 
 @dataclass(frozen=True, slots=True)
@@ -164,7 +174,6 @@ def build_history_webhooks(
     path: str,
     protects_from_people: bool,
     fail_open_deletions: ApprovedDeletionTargets = _NO_DELETIONS,
-    agents_failure_policy: str = "Ignore",
 ) -> list[Json]:
     """Build the webhook entries that send changes to the history.
 
@@ -175,12 +184,6 @@ def build_history_webhooks(
     for every Lease, Event and access review.
     """
     groups = sorted({*api_groups} - UNSEEN_GROUPS)
-    # The history webhook skips namespace deletions: /validate already gets each one by an agent,
-    # and records those that it allows. So a repeated denied deletion costs only one webhook call.
-    deleted = _build_webhook_rules(
-        [each for each in RECORDED_CORE_RESOURCES if each != "namespaces"], groups, ["DELETE"]
-    )
-    written = _build_webhook_rules(RECORDED_CORE_RESOURCES, groups, _WRITES)
     scales = [_SCALES.render(), *_build_custom_resource_scale_rules(groups)]
     entries = []
     for index, shard in enumerate(agent_shards):
@@ -188,7 +191,7 @@ def build_history_webhooks(
             _build_history_webhook(
                 cluster_config,
                 f"agents-{index}",
-                deleted,
+                _build_deletion_rules(groups),
                 shard.match_except_controllers_cel,
             )
         )
@@ -196,13 +199,12 @@ def build_history_webhooks(
             _build_history_webhook(
                 cluster_config,
                 f"writes-{index}",
-                [*written, *scales, _EVICTIONS.render(), _PORT_FORWARDS.render()],
+                _build_write_rules(groups),
                 shard.match_except_controllers_cel,
             )
         )
     # The timeout must outlast any stall that leaves no gap, or a change would be lost unnoticed.
-    terms = {"failurePolicy": agents_failure_policy, "timeoutSeconds": BURST_TIMEOUT}
-    entries = [entry | terms for entry in entries]
+    entries = [entry | {"timeoutSeconds": BURST_TIMEOUT} for entry in entries]
     no_agent = [negate(agent_shards[0].match_cel)] if len(agent_shards) == 1 else []
     if protects_from_people:
         protected_selector = _build_label_selector(
@@ -235,6 +237,93 @@ def build_history_webhooks(
                 cluster_config, groups, fail_open_deletions, fail_closed=False
             ),
         )
+    ]
+
+
+def build_outage_webhooks(
+    cluster_config: ClusterConfig,
+    agent_shards: Sequence[AgentShard],
+    api_groups: Collection[str],
+    snapshot: Snapshot,
+    *,
+    denies_all_writes: bool,
+) -> list[Json]:
+    """Build the entries that deny agents' deletions while the webhook cannot copy the objects.
+
+    The entries that record cannot fail closed themselves, because the error of a failed call shows
+    the agent their secret path. These have a shorter timeout, so that a webhook which answers them
+    late still has time for the copy. `denies_all_writes` is `history.failurePolicy=Fail`.
+    """
+    groups = sorted({*api_groups} - UNSEEN_GROUPS)
+    ours = {cluster_config.namespace, get_history_namespace(cluster_config.namespace)}
+    conditions = []
+    if denies_all_writes:
+        rules = [*_build_deletion_rules(groups), *_build_write_rules(groups)]
+        selector = _build_label_selector(_NAMESPACE_NAME_LABEL, ours, "NotIn")
+    else:
+        copying = [
+            environment
+            for environment in snapshot.environments.values()
+            if environment.mode is Mode.ENFORCE and environment.keep_deleted
+        ]
+        scope = "*" if snapshot.default_environment in copying else "Namespaced"
+        rules = _build_deletion_rules(groups, scope)
+        selector = _select_covered_namespaces(copying, snapshot, ours)
+        conditions = [negate(join_with_or(_IS_DRY_RUN, _IS_TERMINATING, _IS_RECREATED))]
+        if cluster_config.history_omits_secrets:
+            conditions.append(
+                'request.resource.group != "" || request.resource.resource != "secrets"'
+            )
+    if not selector:
+        return []
+    return [
+        _build_history_webhook(
+            cluster_config,
+            f"outage-{index}",
+            rules,
+            shard.match_except_controllers_cel,
+            *conditions,
+            namespaceSelector=selector,
+            clientConfig=build_client_config(cluster_config, READY_PATH + OUTAGE_HINT_PATH),
+            failurePolicy="Fail",
+            timeoutSeconds=_DELETION_TIMEOUT,
+        )
+        for index, shard in enumerate(agent_shards)
+    ]
+
+
+def _select_covered_namespaces(
+    environments: Sequence[ProtectedEnvironment], snapshot: Snapshot, ours: set[str]
+) -> Json:
+    """Return a selector for these environments' namespaces except `ours`, or {} if there are none."""
+    index = EnvironmentIndex(environments)
+    names = {
+        name
+        for name, namespace in snapshot.namespaces.items()
+        if index.find_for_namespace(name, namespace.labels)
+    }
+    for environment in environments:
+        if environment.selector.is_empty:  # A new namespace then needs no update.
+            excluded = set(environment.exclude) - names
+            return _build_label_selector(_NAMESPACE_NAME_LABEL, excluded | ours, "NotIn")
+    names -= ours
+    return _build_label_selector(_NAMESPACE_NAME_LABEL, names) if names else {}
+
+
+def _build_deletion_rules(api_groups: Sequence[str], scope: str = "*") -> list[Json]:
+    # The history webhook skips namespace deletions: /validate already gets each one by an agent,
+    # and records those that it allows. So a repeated denied deletion costs only one webhook call.
+    core = [each for each in RECORDED_CORE_RESOURCES if each != "namespaces"]
+    return _build_webhook_rules(core, api_groups, ["DELETE"], scope)
+
+
+def _build_write_rules(api_groups: Sequence[str]) -> list[Json]:
+    return [
+        *_build_webhook_rules(RECORDED_CORE_RESOURCES, api_groups, _WRITES),
+        _SCALES.render(),
+        *_build_custom_resource_scale_rules(api_groups),
+        _EVICTIONS.render(),
+        _PORT_FORWARDS.render(),
     ]
 
 
@@ -327,18 +416,12 @@ def build_always_webhook(
     rules = _build_webhook_rules(
         core, sorted({*api_groups} - UNSEEN_GROUPS), ["DELETE"], "Namespaced"
     )
-    is_recreated = join_with_and(
-        'request.resource.resource + "." + request.resource.group '
-        f"in {quote_string_list(RECREATED_BY_CONTROLLERS)}",
-        "oldObject.metadata.?ownerReferences.orValue([])"
-        ".exists(owner, owner.?controller.orValue(false))",
-    )
     operator = "NotIn" if namespaces.is_inverted else "In"
     return _build_history_webhook(
         cluster_config,
         "always",
         [*rules, ResourceRule("", ["namespaces"], ["DELETE"]).render()],
-        negate(join_with_or(_IS_TERMINATING, is_recreated)),
+        negate(join_with_or(_IS_TERMINATING, _IS_RECREATED)),
         namespaceSelector=_build_label_selector(_NAMESPACE_NAME_LABEL, namespaces.names, operator),
         clientConfig=build_client_config(cluster_config, path),
         timeoutSeconds=1,

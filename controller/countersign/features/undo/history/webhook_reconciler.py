@@ -26,6 +26,7 @@ from countersign.features.undo.history.webhook_configuration import (
     build_history_webhook_url_path,
     build_history_webhooks,
     build_operators_webhook,
+    build_outage_webhooks,
     build_retained_data_discard_webhook,
 )
 from countersign.features.undo.volumes.record import DeletionRecord
@@ -163,7 +164,13 @@ class HistoryWebhookReconciler:
                 fail_open_deletions=overdue,
                 path=path,
                 protects_from_people=protects_from_people,
-                agents_failure_policy=self._agents_failure_policy,
+            )
+            webhooks += build_outage_webhooks(
+                cluster_config,
+                shards,
+                api_groups,
+                snapshot,
+                denies_all_writes=self._agents_failure_policy == "Fail",
             )
         webhooks += self._build_always_webhooks(
             snapshot, cluster_config, api_groups, beside_approvals, now

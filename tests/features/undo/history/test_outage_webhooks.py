@@ -1,0 +1,99 @@
+"""While the webhook is down, the API server denies the agents' deletions that would get a copy."""
+
+from dataclasses import replace
+from datetime import timedelta
+from types import SimpleNamespace
+
+import pytest
+
+from countersign.api.names import GROUP, OUTAGE_HINT_PATH
+from countersign.api.types import Mode, Selector
+from countersign.features.undo.history.webhook_configuration import (
+    READY_PATH,
+    build_outage_webhooks,
+)
+from countersign.policies.objects import build_client_config
+from countersign.policies.shards import split_identities_into_cel_shards
+from tests.policies._cluster import ALICE, DEFAULT, IDENTITIES, KIRO, SITE
+from tests.policies.test_webhook_split import find_clusterlint_violations
+from tests.support.admission import SimulatedRequest, list_called_webhooks
+from tests.support.objects import build_environment, build_namespace, build_snapshot
+
+DELETION = SimulatedRequest(KIRO, "DELETE", "configmaps", old={"metadata": {}}, namespace="shop")
+CONTROLLED = {"metadata": {"ownerReferences": [{"controller": True}]}}
+AUDIT = replace(DEFAULT, mode=Mode.AUDIT)
+GOLD = build_environment("gold", selector=Selector({"tier": "gold"}))
+
+
+def build_entries(*environments, site=SITE, denies_all_writes=False):
+    shop = replace(build_namespace("shop"), labels={"tier": "gold"})
+    snapshot = build_snapshot(*environments, shop, build_namespace("other"))
+    shards = split_identities_into_cel_shards(IDENTITIES).shards
+    groups = ["apps", "storage.k8s.io", GROUP]
+    return build_outage_webhooks(
+        site, shards, groups, snapshot, denies_all_writes=denies_all_writes
+    )
+
+
+def is_denied(entries, **changes):
+    configuration = SimpleNamespace(body={"webhooks": entries})
+    called = list_called_webhooks(configuration, replace(DELETION, **changes))
+    assert called in ([], ["outage-0"])
+    return bool(called)
+
+
+@pytest.mark.parametrize(
+    ("changes", "expected"),
+    [
+        ({}, True),
+        ({"namespace": "created-during-the-outage"}, True),
+        ({"namespace": "kube-system"}, False),
+        ({"resource": "pods"}, True),
+        ({"old": CONTROLLED}, True),
+        ({"resource": "storageclasses", "group": "storage.k8s.io", "namespace": ""}, True),
+        ({"resource": "pods", "old": CONTROLLED}, False),
+        ({"resource": "replicasets", "group": "apps", "old": CONTROLLED}, False),
+        ({"old": {"metadata": {"deletionTimestamp": "2026-01-01T00:00:00Z"}}}, False),
+        ({"dry_run": True}, False),
+        ({"operation": "UPDATE"}, False),
+        ({"user": ALICE}, False),
+        ({"user": "system:serviceaccount:ci:deployer"}, False),
+    ],
+    ids=str,
+)
+def test_only_agents_deletions_with_a_copy_are_denied(changes, expected):
+    assert is_denied(build_entries(DEFAULT), **changes) is expected
+
+
+@pytest.mark.parametrize(
+    ("environments", "namespaces"),
+    [
+        ([AUDIT], []),
+        ([replace(DEFAULT, keep_deleted=timedelta())], []),
+        ([AUDIT, GOLD], ["shop"]),
+        ([replace(DEFAULT, exclude=("shop", "other")), GOLD], ["shop"]),
+    ],
+)
+def test_only_enforced_environments_that_keep_copies_count(environments, namespaces):
+    entries = build_entries(*environments)
+    assert [name for name in ("shop", "other") if is_denied(entries, namespace=name)] == namespaces
+
+
+def test_secrets_that_the_history_omits_are_left_to_their_agent_rule():
+    entries = build_entries(DEFAULT, site=replace(SITE, history_omits_secrets=True))
+    assert (is_denied(entries), is_denied(entries, resource="secrets")) == (True, False)
+
+
+def test_failure_policy_fail_denies_agents_writes_also_in_audit_mode():
+    entries = build_entries(AUDIT, denies_all_writes=True)
+    assert all(is_denied(entries, operation=each) for each in ("CREATE", "UPDATE", "DELETE"))
+    assert not is_denied(entries, user=ALICE)
+    assert not is_denied(entries, group=GROUP, resource="approvals"), "revocations pass"
+
+
+@pytest.mark.parametrize("denies_all_writes", [False, True])
+def test_entry_has_no_secret_path_and_passes_clusterlint(denies_all_writes):
+    [entry] = build_entries(DEFAULT, denies_all_writes=denies_all_writes)
+    assert entry["failurePolicy"] == "Fail"
+    assert entry["clientConfig"] == build_client_config(SITE, READY_PATH + OUTAGE_HINT_PATH)
+    assert find_clusterlint_violations([entry]) == []
