@@ -83,5 +83,6 @@ def test_agent_deletes_nothing_that_would_have_been_copied(cluster, precious):
     cluster.delete("alice", f"{configs}/hers").passed()
 
     cluster.api.create(path("deployments", namespace=precious), deployment("restarted"))
-    [pod, *_] = waiting.until(lambda: cluster.api.list(pods), "the Deployment was to get a pod")
+    waiting.until(lambda: cluster.api.list(pods), "the Deployment was to get a pod")
+    pod = cluster.api.list(pods)[0]
     cluster.delete("kiro", f"{pods}/{pod['metadata']['name']}").passed()
