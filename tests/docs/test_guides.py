@@ -128,8 +128,6 @@ def test_files_of_the_example_team_are_what_their_commands_print(
     if name.startswith("agents/"):
         expected = load_example_file("team/agents/namespace.yaml") + expected
     printed = list(yaml.safe_load_all(capsys.readouterr().out))
-    if name == "production":  # Its comment says why.
-        assert printed[0]["spec"].pop("ownWork") == "24h"
     assert printed == expected
 
 

@@ -9,6 +9,7 @@ import pytest
 
 from countersign.api.outcomes import ExtraApproval
 from countersign.api.sentences import parse_pending_request_name
+from tests.controlplane import waiting
 from tests.controlplane.api import path
 from tests.controlplane.objects import manifest, unique_name
 from tests.support.person import ShellUser
@@ -106,7 +107,10 @@ def test_protect_makes_humans_need_approval_only_in_production(cluster, alice):
         cluster.delete_namespace("alice", shop).held()
         cluster.delete_namespace("alice", test).passed()
         new = cluster.namespace("new", {name: "yes"}, user="alice")
-        cluster.delete_namespace("alice", new).passed()
+        waiting.until_denied(
+            lambda: cluster.delete_namespace("alice", new, dry_run=True),
+            "her own namespace's deletion",
+        )
     finally:
         cluster.remove(url)
 

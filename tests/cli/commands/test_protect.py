@@ -179,13 +179,23 @@ def test_protect_with_selector_can_require_approval_from_humans(capsys):
         == 0
     )
     made = parse_environment(yaml.safe_load(capsys.readouterr().out))
-    assert (made.meta.name, made.protect_from, made.own_work) == (
-        "production",
-        "People",
-        timedelta(days=1),
-    )
+    assert (made.meta.name, made.protect_from, made.own_work) == ("production", "People", None)
     assert made.covers_namespace("shop", TIER)
     assert not made.covers_namespace("production", {"tier": "test"})
+
+
+@pytest.mark.parametrize(
+    ("flags", "own_work"),
+    [
+        ([], timedelta(days=1)),
+        (["--from=Agents"], timedelta(days=1)),
+        (["--from=Everyone"], None),
+        (["--people-confirm"], None),
+    ],
+)
+def test_selector_sets_own_work_only_if_people_need_no_approval(capsys, flags, own_work):
+    assert main(["protect", "production", "-l", "tier=production", "-o", "yaml", *flags]) == 0
+    assert parse_environment(yaml.safe_load(capsys.readouterr().out)).own_work == own_work
 
 
 def test_selector_preview_lists_matched_and_possibly_missed_namespaces():

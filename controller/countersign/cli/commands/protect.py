@@ -281,7 +281,7 @@ def build_environment_manifest(
         if not applies_to_people:
             protect_from = ProtectFrom.PEOPLE.value
 
-    spec = dict(get_mapping(old, "spec") or _build_default_spec(namespace, labels))
+    spec = dict(get_mapping(old, "spec") or _build_default_spec(namespace, labels, protect_from))
     if protect_from:
         spec["protectFrom"] = protect_from
     if allow_self_confirmation:
@@ -314,13 +314,16 @@ def build_environment_manifest(
     }
 
 
-def _build_default_spec(namespace: str, labels: Mapping[str, str] | None) -> Json:
+def _build_default_spec(
+    namespace: str, labels: Mapping[str, str] | None, protect_from: str | None
+) -> Json:
     """The spec of a new environment for the namespaces with `labels`, or else for `namespace`."""
     spec: Json = {
         "protectFrom": ProtectFrom.AGENTS.value,
         "namespaces": {"selector": {"matchLabels": labels or {_NAME_LABEL: namespace}}},
     }
-    if labels:
+    # Whoever rebuilds production is its creator, so own work would leave it unprotected from them.
+    if labels and protect_from in (None, ProtectFrom.AGENTS):
         spec["ownWork"] = _DEFAULT_OWN_WORK
     return spec
 
