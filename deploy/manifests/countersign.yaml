@@ -212,15 +212,11 @@ rules:
 # For agents. The role is broad, so that Countersign, and not RBAC, denies the few changes that require approval. But it has no permission
 # that directly bypasses Countersign (docs/security/check-for-bypasses.md). To add kinds of other API groups, create a ClusterRole
 # with the label below.
-# These roles outlive the release, so that agents can still work after an uninstallation.
+# These roles end with the release, because nothing else restricts them. Their bindings stay, and work again after a new installation.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata:
   name: countersign-agent
-  annotations:
-    helm.sh/resource-policy: keep
-    argocd.argoproj.io/sync-options: Prune=false,Delete=false
-    kustomize.toolkit.fluxcd.io/prune: disabled
   labels:
     app.kubernetes.io/name: countersign
     app.kubernetes.io/part-of: countersign
@@ -236,10 +232,6 @@ apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata:
   name: countersign-agent-builtin
-  annotations:
-    helm.sh/resource-policy: keep
-    argocd.argoproj.io/sync-options: Prune=false,Delete=false
-    kustomize.toolkit.fluxcd.io/prune: disabled
   labels:
     app.kubernetes.io/name: countersign
     app.kubernetes.io/part-of: countersign
@@ -379,10 +371,6 @@ apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata:
   name: countersign-agent-secrets
-  annotations:
-    helm.sh/resource-policy: keep
-    argocd.argoproj.io/sync-options: Prune=false,Delete=false
-    kustomize.toolkit.fluxcd.io/prune: disabled
   labels:
     app.kubernetes.io/name: countersign
     app.kubernetes.io/part-of: countersign

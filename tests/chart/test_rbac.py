@@ -444,21 +444,14 @@ def test_agents_get_secret_access_only_from_a_separate_role_that_is_not_bound_by
     )
 
 
-def test_agent_roles_are_kept_when_the_release_is_uninstalled(chart: Chart) -> None:
-    """Otherwise, uninstalling would remove all the permissions that the docs told a team to give
-    its agents.
-    """
+def test_agent_roles_end_with_the_release(chart: Chart) -> None:
+    """Otherwise, agents could delete without approval after an uninstallation."""
     kept = {
         obj["metadata"]["name"]
         for obj in chart.objects()
         if "helm.sh/resource-policy" in obj["metadata"].get("annotations", {})
     }
-    assert kept == {
-        "countersign-agent",
-        "countersign-agent-builtin",
-        "countersign-agent-secrets",
-        "countersign-history",
-    }
+    assert kept == {"countersign-history"}
 
 
 def test_agent_owner_role_may_write_only_agent_identities_and_reasons(chart: Chart) -> None:

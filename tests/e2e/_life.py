@@ -93,7 +93,7 @@ def _discover_collections(api: Api) -> Iterator[tuple[str, str]]:
 
 def survives_uninstall(thing: str) -> bool:
     """Whether uninstalling leaves this inventory entry behind. It leaves our CRDs, our custom
-    resources, the records of retained deletions, and the agents' roles.
+    resources, the records of retained deletions, and the roles that `add agent` creates.
     """
     return (
         OURS in thing
@@ -106,11 +106,6 @@ def survives_uninstall(thing: str) -> bool:
         )
         or thing.partition(" countersign-history/")[0]
         in ("configmaps", "secrets", "serviceaccounts")
-        or thing
-        in {
-            f"clusterroles.rbac.authorization.k8s.io /countersign-agent{part}"
-            for part in ("", "-builtin", "-secrets")
-        }
         # `add agent -n` creates this role and its binding, not the chart.
         or fnmatchcase(thing, "clusterrole* /countersign-agent-*-namespaces")
     )

@@ -56,8 +56,9 @@ def test_emergency_shutoff_unblocks_everybody_and_helm_can_then_restore_or_unins
                 lambda: not own.list_admission_objects(), "the guards were to go", timeout=60
             )
             waiting.until_allowed(
-                lambda: own.delete_namespace(held, stuck, dry_run=True), "the deletion"
+                lambda: own.delete_namespace("alice", stuck, dry_run=True), "the deletion"
             )
+            assert "cannot delete" in own.delete_namespace("kiro", stuck, dry_run=True).message
 
         run_last_resort()
         if beside == "operator":
@@ -66,6 +67,7 @@ def test_emergency_shutoff_unblocks_everybody_and_helm_can_then_restore_or_unins
             _life.run_helm_on_release(own, "alice", *upgrade).check_returncode()
             own.start_webhook()
             own.wait_in_force()
+            assert own.api_as("kiro").request("GET", path("namespaces", stuck)).ok
             run_last_resort()
         own.kubectl(
             "alice", "-n", NAMESPACE, "delete", "deployment", "countersign-operator"

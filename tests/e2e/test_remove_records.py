@@ -111,16 +111,17 @@ def shell(request, own):
 def test_only_safe_names_are_deleted_or_printed_as_commands(own, leftovers, shell):
     # These go at once.
     leftovers.create_role("--all", labels=OF_THE_CHART)
-    leftovers.create_role("annotated", labels=OF_THE_CHART, policy="x\nvictim")
+    leftovers.create_role("countersign-agent", labels=OF_THE_CHART, policy="keep")
+    leftovers.bind("agent-kiro", "countersign-agent")
     leftovers.bind("--all-namespaces", "countersign-gone")
     leftovers.bind("oidc:Bob@example.com", "countersign-gone", namespace="")
     leftovers.bind("to-a-pattern", "countersign-agen.")
     leftovers.bind("to-an-odd-role", "countersign-gone\nforged")
     leftovers.bind("of the chart\nforged", "view", labels=OF_THE_CHART)  # by its label
     # These get a command.
-    printed = {"countersign-agent", "-A", "read-agent-kiro", "run-kiro"}
-    leftovers.create_role("countersign-agent", labels=OF_THE_CHART, policy="keep")
-    leftovers.bind("-A", "countersign-agent")
+    printed = {"countersign-agent-kiro-namespaces", "-A", "read-agent-kiro", "run-kiro"}
+    leftovers.create_role("countersign-agent-kiro-namespaces")
+    leftovers.bind("-A", "countersign-agent-kiro-namespaces")
     leftovers.bind("read-agent-kiro", "view")
     leftovers.create_role("run-kiro", group=OURS)
     # These are not ours.

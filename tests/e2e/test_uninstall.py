@@ -44,6 +44,10 @@ def list_names(cluster, plural):
     return {each["metadata"]["name"] for each in cluster.api.list(path(plural))}
 
 
+def may_agent_read(cluster):
+    return cluster.api_as("kiro").request("GET", path("configmaps", namespace="default")).ok
+
+
 def assert_protection_active(cluster):
     cluster.delete_namespace("rogue", cluster.namespace("guarded")).held()
 
@@ -310,13 +314,12 @@ def list_leftovers(cluster, before):
 
 @OWN_CLUSTER
 @pytest.mark.parametrize(("dead", "flags"), ROWS)
-def test_uninstall_leaves_only_countersigns_stored_records_and_the_agent_roles(
-    own, before, dead, flags
-):
+def test_uninstall_leaves_only_countersigns_stored_records(own, before, dead, flags):
     """Each case begins with an installation, so all but the first install over the leftovers of an
     earlier one.
     """
     _life.install(own)
+    assert may_agent_read(own), "its binding has survived any earlier uninstallation"
     generate_activity(own)
     requests = list_names(own, "changerequests")
     stop_selected_processes(own, dead)
@@ -341,16 +344,13 @@ def test_uninstall_leaves_only_countersigns_stored_records_and_the_agent_roles(
         assert before.objects <= Inventory.of(own.api).objects, "what was there before is there"
     finally:
         _life.stop_processes(own)
-    assert own.api_as("kiro").request("GET", path("configmaps", namespace="default")).ok, (
-        "agents keep the rights that a team gave them"
-    )
-    other = own.helm(
-        "alice", "install", "other", CHART, "--namespace", "countersign", "--dry-run=server"
-    )
-    assert (
-        "Let this release adopt them: kubectl annotate clusterroles countersign-agent "
-        in other.stderr
-    )
+    assert not may_agent_read(own), "the permissions that we grant end with our protection"
+    left_by_cbb46ae5 = manifest("ClusterRole", "countersign-agent")
+    with own.api.temporary(path("clusterroles"), left_by_cbb46ae5):
+        other = own.helm(
+            "alice", "install", "other", CHART, "--namespace", "countersign", "--dry-run=server"
+        )
+    assert "kubectl delete clusterroles countersign-agent " in other.stderr
     wait_until_unprotected(own)
     assert list_names(own, "changerequests") == requests
     assert "bob" in list_names(own, "reviewers")
@@ -438,11 +438,8 @@ def test_documented_uninstall_steps_remove_every_trace(own: Cluster, before: Inv
     assert not [
         each
         for each in Inventory.of(own.api).objects
-        if "countersign-reviewer" in each or "agent-scout-requests" in each
+        if "countersign-reviewer" in each or "/agent-scout" in each
     ]
-    assert own.api_as("kiro").request("GET", path("configmaps", namespace="default")).ok, (
-        "agents keep their rights until somebody removes them"
-    )
     printed = [line for line in done.stdout.splitlines() if line.startswith("  kubectl delete ")]
     removed = run_as(own, "alice", "bash", "-euc", "\n".join(printed))
     assert removed.returncode == 0, removed.stderr

@@ -1,13 +1,11 @@
 # For agents. The role is broad, so that Countersign, and not RBAC, denies the few changes that require approval. But it has no permission
 # that directly bypasses Countersign (docs/security/check-for-bypasses.md). To add kinds of other API groups, create a ClusterRole
 # with the label below.
-# These roles outlive the release, so that agents can still work after an uninstallation.
+# These roles end with the release, because nothing else restricts them. Their bindings stay, and work again after a new installation.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata:
   name: countersign-agent
-  annotations:
-    {{- include "countersign.kept" . | nindent 4 }}
   labels:
     {{- include "countersign.labels" . | nindent 4 }}
 aggregationRule:
@@ -22,8 +20,6 @@ apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata:
   name: countersign-agent-builtin
-  annotations:
-    {{- include "countersign.kept" . | nindent 4 }}
   labels:
     {{- include "countersign.labels" . | nindent 4 }}
     kube-countersign.dev/aggregate-to-agent: "true"
@@ -153,8 +149,6 @@ apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
 metadata:
   name: countersign-agent-secrets
-  annotations:
-    {{- include "countersign.kept" . | nindent 4 }}
   labels:
     {{- include "countersign.labels" . | nindent 4 }}
 rules:
