@@ -155,7 +155,7 @@ def test_output_for_programs_is_utf8(home, locale):
     [
         "add reviewer jose --keys key.pub --username José",
         "add reviewer José --keys key.pub",
-        "add agent new --sponsor José",
+        "add agent new -n shop --sponsor José",
         "add agent new --group José",
     ],
 )

@@ -41,7 +41,7 @@ def name(cluster, admin):
     name = cluster.new_human(f"{unique_name('erin')}@example.com")
     run_successfully(
         admin,
-        f"echo {name}@example.com > people && kubectl countersign add agent claude --each people --yes",
+        f"echo {name}@example.com > people && kubectl countersign add agent claude --each people --all-namespaces --yes",
     )
     return name
 
@@ -334,7 +334,7 @@ def test_autorun_creates_a_new_agent_and_doctor_confirms_that_the_coding_tool_us
         "Claude Code: not covered" in admin.run("mkdir -p .claude; kubectl countersign doctor").text
     )
     assert f"autorun --new {agent}" in admin.run(f"kubectl countersign autorun {agent} --yes").text
-    run_successfully(admin, f"kubectl countersign autorun --new {agent} --yes")
+    run_successfully(admin, f"kubectl countersign autorun --new {agent} -n default --yes")
     assert get_authenticated_usernames(as_claude_subprocess(admin)) == {
         f"system:serviceaccount:agents:{agent}"
     }

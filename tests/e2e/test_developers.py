@@ -23,7 +23,7 @@ def test_sponsor_can_run_only_the_agent_they_sponsor(cluster, admin, tmp_path):
     told = f"countersign add agent {mine} --sponsor {frank.name}@example.com"
     assert told in early.text
     for command in (told, f"countersign add agent {other} --sponsor alice"):
-        made = admin.run(f"kubectl {command} --yes")
+        made = admin.run(f"kubectl {command} --all-namespaces --yes")
         assert made.code == 0, made.text
     assert (
         f"system:serviceaccount:agents:{mine}"
@@ -59,7 +59,7 @@ def test_reviewer_cannot_run_a_colleagues_agent(cluster, admin, tmp_path):
     cluster.register(reviewer(name, [f"{name}@example.com"], {"main": cluster.new_key(name)}))
     mine, other = unique_name("claude"), unique_name("kiro")
     made = admin.run(
-        f"kubectl countersign add agent {mine} --sponsor {name} --yes && kubectl countersign add agent {other} --sponsor alice --yes"
+        f"kubectl countersign add agent {mine} --sponsor {name} --all-namespaces --yes && kubectl countersign add agent {other} --sponsor alice --all-namespaces --yes"
     )
     assert made.code == 0, made.text
     admin.run(

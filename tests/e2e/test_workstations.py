@@ -40,7 +40,7 @@ def test_kuberc_defaults_do_not_affect_the_plugin(cluster, admin):
     )
     name = unique_name("defaults")
     ran = admin.run(
-        f"kubectl countersign add agent {name} --sponsor alice --yes && kubectl countersign run {name} -- kubectl auth whoami -o yaml"
+        f"kubectl countersign add agent {name} --sponsor alice --all-namespaces --yes && kubectl countersign run {name} -- kubectl auth whoami -o yaml"
     )
     assert f"username: system:serviceaccount:agents:{name}" in ran.text
 
@@ -49,7 +49,12 @@ def test_kuberc_defaults_do_not_affect_the_plugin(cluster, admin):
 @pytest.mark.nightly(reason="the same commands with a kuberc file")
 def test_run_reports_a_blocked_credential_plugin_before_starting_the_agent(admin):
     name = unique_name("policy")
-    assert admin.run(f"kubectl countersign add agent {name} --sponsor alice --yes").code == 0
+    assert (
+        admin.run(
+            f"kubectl countersign add agent {name} --sponsor alice --all-namespaces --yes"
+        ).code
+        == 0
+    )
     write_kuberc(admin, "credentialPluginPolicy: DenyAll\n")
     ran = admin.run(f"kubectl countersign run {name} -- echo started")
     assert ran.code == 1

@@ -52,7 +52,7 @@ def test_plugin_escapes_terminal_control_sequences_in_a_denial(stage):
     command = (
         [kubectl, "create", "serviceaccount", name]
         if stage.control
-        else [plugin, "add", "agent", name, "--yes"]
+        else [plugin, "add", "agent", name, "--all-namespaces", "--yes"]
     )
     ran = subprocess.run(
         command,

@@ -93,7 +93,7 @@ def installed(dist, plugins, bare_cluster):
         f"helm test {RELEASE} -n {NAMESPACE}",
         f"kubectl countersign add reviewer alice@example.com --keys {keys}/alice.pub --yes",
         f"kubectl countersign add reviewer bob@example.com --keys {keys}/bob.pub --yes",
-        "kubectl countersign add agent claude --sponsor alice --yes",
+        "kubectl countersign add agent claude --sponsor alice --all-namespaces --yes",
     ):
         run_as(alice, command)
     return bare_cluster

@@ -24,7 +24,7 @@ def _no_kubectl(monkeypatch):
 
 def test_agent_name_with_spaces_and_capitals_gets_a_valid_object_name(capsys):
     _, account, identity, *_ = print_manifests(
-        capsys, "add", "agent", "Claude Code", "--sponsor", "alice"
+        capsys, "add", "agent", "Claude Code", "--sponsor", "alice", "--all-namespaces"
     )
     assert (
         account["metadata"]["name"]
@@ -34,7 +34,9 @@ def test_agent_name_with_spaces_and_capitals_gets_a_valid_object_name(capsys):
 
 
 def test_sponsor_gets_permission_to_run_only_this_agent(capsys):
-    documents = print_manifests(capsys, "add", "agent", "kiro", "--sponsor", "frank@example.com")
+    documents = print_manifests(
+        capsys, "add", "agent", "kiro", "--sponsor", "frank@example.com", "--all-namespaces"
+    )
     roles = {
         (each["kind"], each["metadata"].get("namespace")): each["rules"]
         for each in documents
@@ -101,6 +103,52 @@ def test_adding_a_sponsor_keeps_the_agent_limited_to_its_namespaces(monkeypatch)
 
 
 @pytest.mark.parametrize(
+    "flags",
+    [
+        "bot --yes",
+        "bot --sponsor=bob -o yaml",
+        "kiro --sponsor=bob --dry-run=client",
+        "claude --each people --yes",
+        "claude --each people -o yaml",
+    ],
+)
+def test_new_agent_needs_namespaces_or_the_flag_for_all(monkeypatch, capsys, tmp_path, flags):
+    monkeypatch.chdir(tmp_path)
+    (tmp_path / "people").write_text("frank@example.com\nerin@example.com\n")
+    cluster = FakeKubectl(*build_agent_manifests("claude-frank", ["frank@example.com"]))
+    monkeypatch.setattr(add_agent, "build_kubectl", lambda _: cluster)
+    monkeypatch.setattr(apply, "build_kubectl", lambda _: cluster)
+    assert main(["add", "agent", *flags.split()]) == 1
+    printed = capsys.readouterr()
+    assert all(choice in printed.err for choice in ("-n ", "--read ", "--all-namespaces"))
+    assert not printed.out
+    assert not cluster.written
+
+
+@pytest.mark.parametrize("bound", ["kiro", "somebody-else", ""])
+@pytest.mark.parametrize("flags", [[], ["--all-namespaces"]])
+def test_cluster_wide_binding_of_an_existing_agent_changes_only_with_the_flag(
+    monkeypatch, bound, flags
+):
+    account, identity, binding = build_agent_manifests("kiro", ["bob"])
+    binding["subjects"] = [{**binding["subjects"][0], "name": bound}]
+    cluster = FakeKubectl(account, identity, *([binding] if bound else []))
+    monkeypatch.setattr(add_agent, "build_kubectl", lambda _: cluster)
+    monkeypatch.setattr(apply, "build_kubectl", lambda _: cluster)
+    assert main(["add", "agent", "kiro", "--sponsor=frank@example.com", "--yes", *flags]) == 0
+    stored = cluster.objects.get(("clusterrolebindings", "", "agent-kiro"), {})
+    names = [subject["name"] for subject in stored.get("subjects", [])]
+    assert ("kiro" in names) is (bound == "kiro" or bool(flags))
+
+
+@pytest.mark.parametrize("flag", ["-na", "--read=a", "--account=a/b", "--group=a", "--user=a@b.c"])
+def test_all_namespaces_contradicts_other_permissions(capsys, flag):
+    with pytest.raises(SystemExit, match="2"):
+        main(["add", "agent", "bot", "--all-namespaces", flag])
+    assert "cannot be combined" in capsys.readouterr().err
+
+
+@pytest.mark.parametrize(
     ("given", "stored"),
     [
         ("bob", ["bob", "bob@example.com", "oidc:bob"]),
@@ -113,7 +161,7 @@ def test_sponsor_is_stored_with_all_usernames_of_their_reviewer(monkeypatch, giv
     cluster = FakeKubectl(bob)
     monkeypatch.setattr(add_agent, "build_kubectl", lambda _: cluster)
     monkeypatch.setattr(apply, "build_kubectl", lambda _: cluster)
-    assert main(["add", "agent", "kiro", "--sponsor", given, "--yes"]) == 0
+    assert main(["add", "agent", "kiro", "--sponsor", given, "--all-namespaces", "--yes"]) == 0
     assert cluster.objects["agentidentities", "", "kiro"]["spec"]["sponsors"] == stored
 
 
@@ -243,7 +291,7 @@ def test_registering_a_gitops_tool_warns_that_it_stops_peoples_syncs(capsys, acc
 
 
 def test_printed_manifests_come_with_a_note_on_the_shared_namespace(capsys):
-    main(["add", "agent", "bot", "--sponsor=alice", "--dry-run=client"])
+    main(["add", "agent", "bot", "--sponsor=alice", "-n", "shop", "--dry-run=client"])
     printed = capsys.readouterr()
     assert "keep the Namespace agents in exactly one file" in printed.err
     assert "exactly one file" not in printed.out
@@ -278,5 +326,5 @@ def test_needing_approval_or_an_earlier_object_does_not_stop_the_command(monkeyp
     cluster = FakeKubectl(answers={("try", kind): KubectlError(answer, answer)})
     monkeypatch.setattr(add_agent, "build_kubectl", lambda _: cluster)
     monkeypatch.setattr(apply, "build_kubectl", lambda _: cluster)
-    assert main(["add", "agent", "bot", "--yes"]) == 0
+    assert main(["add", "agent", "bot", "--all-namespaces", "--yes"]) == 0
     assert kind in {each["kind"] for _, each in cluster.written}

@@ -306,7 +306,8 @@ def test_token_renewal_continues_after_the_terminal_is_closed(monkeypatch):
 
 def test_error_for_unknown_agent_shows_the_command_that_creates_it():
     with pytest.raises(
-        CountersignError, match=r"\nTo create it, run: countersign run --new kiro -- COMMAND$"
+        CountersignError,
+        match=r"\nTo create it, run: countersign run --new kiro -n NAMESPACE -- COMMAND$",
     ):
         run_agent(
             [build_cluster()],
@@ -356,15 +357,41 @@ def test_run_with_the_new_flag_shows_the_agent_and_asks_before_creating_it():
 
 
 def test_run_with_the_new_flag_completes_a_partially_created_agent():
-    everything = build_agent_manifests("kiro", ["alice@example.com"], create_namespace=True)
+    everything = build_agent_manifests(
+        "kiro", ["alice@example.com"], create_namespace=True, allowed_namespaces=["shop"]
+    )
     fake = build_cluster(*everything[:-1])
     assert (
         run_agent(
-            [fake], "kiro", ["true"], terminal=fake.build_interactive_terminal("yes"), new=True
+            [fake],
+            "kiro",
+            ["true"],
+            terminal=fake.build_interactive_terminal("yes"),
+            new=True,
+            namespace="shop",
         )
         == 0
     )
     assert [document for _, document in fake.written] == everything[-1:]
+
+
+def test_run_with_the_new_flag_creates_no_agent_without_a_namespace():
+    fake = build_cluster()
+    with pytest.raises(CountersignError, match="add -n NAMESPACE"):
+        run_agent([fake], "kiro", ["true"], terminal=fake.build_interactive_terminal("y"), new=True)
+    assert not fake.written
+
+
+@pytest.mark.parametrize("namespaces", [[], ["shop"]])
+def test_run_with_the_new_flag_and_no_namespace_leaves_an_agent_as_it_is(namespaces):
+    fake = build_cluster(
+        *build_agent_manifests(
+            "kiro", ["alice@example.com"], create_namespace=True, allowed_namespaces=namespaces
+        )
+    )
+    terminal = fake.build_interactive_terminal("y")
+    assert run_agent([fake], "kiro", ["true"], terminal=terminal, new=True) == 0
+    assert not fake.written
 
 
 def test_run_with_the_new_flag_grants_nothing_to_another_agent_with_the_same_name():
@@ -577,9 +604,7 @@ def test_user_without_permission_to_run_an_agent_is_told_what_to_ask_for(lacks):
             "get", "agentidentities"
         )
     if lacks == "rights to make it":
-        fake.answers["get", "clusterrolebindings.rbac.authorization.k8s.io", "agent-kiro"] = (
-            build_forbidden_error("get", "clusterrolebindings")
-        )
+        fake.answers["get", "namespaces", "agents"] = build_forbidden_error("get", "namespaces")
     with pytest.raises(
         KubectlError,
         match=r"(?s)cluster administrator.* add agent kiro --sponsor alice@example\.com$",

@@ -154,7 +154,7 @@ def test_posture_command_succeeds_on_a_cluster_without_agents(tmp_path, monkeypa
     )
     assert posture_command([]) == 0
     assert (
-        "No agent is registered, so no agent needs approval. Until you register your AI agents, Countersign does not recognize them as agents.** Register one with `countersign add agent NAME`."
+        "No agent is registered, so no agent needs approval. Until you register your AI agents, Countersign does not recognize them as agents.** Register one with `countersign add agent NAME -n NAMESPACE`."
         in capsys.readouterr().out
     )
 

@@ -8,7 +8,7 @@ import argparse
 import sys
 from collections.abc import Iterable, Sequence
 from functools import partial
-from itertools import compress, product
+from itertools import product
 from typing import Final
 
 from countersign.api.deployers import identify_gitops_tool
@@ -25,15 +25,14 @@ from countersign.cli.console.manifest_lines import format_subjects
 from countersign.cli.console.program_name import get_program_name
 from countersign.cli.console.terminal import Terminal
 from countersign.cli.registering.agent_setup import (
-    AGENT_ROLE,
     AGENTS_NAMESPACE,
     build_agent_manifests,
-    build_bindings_of_limited_agent,
     build_existing_account_manifests,
     build_group_agent_manifests,
     build_sponsor_bindings,
     build_user_agent_manifests,
     derive_personal_agent_name,
+    omit_cluster_wide_grants,
 )
 from countersign.cli.registering.apply import (
     add_apply_flags,
@@ -56,7 +55,7 @@ from countersign.cli.registering.resource_names import derive_agent_name, valida
 from countersign.cli.registering.sponsors import list_missing_usernames
 from countersign.cli.reviewing.request_names import REVIEWERS
 from countersign.decision.identify import is_glob, matches_username_pattern
-from countersign.kube.document import JsonObject, get_string
+from countersign.kube.document import JsonObject, get_name
 from countersign.kube.errors import CountersignError
 from countersign.presentation.text import Caution
 
@@ -115,7 +114,7 @@ def agent_command(arguments: Sequence[str]) -> int:
 def _build_parser() -> argparse.ArgumentParser:
     parser = build_command_parser(
         "add agent",
-        "Register an agent: its ServiceAccount, its sponsors (the people who run it), and its RBAC permissions. Without -n and --read, a new ServiceAccount gets write access in all namespaces.",
+        "Register an agent: its ServiceAccount, its sponsors (the people who run it), and its RBAC permissions. A new ServiceAccount needs -n, --read or --all-namespaces.",
         _EXAMPLES,
     )
     parser.add_argument(
@@ -136,7 +135,7 @@ def _build_parser() -> argparse.ArgumentParser:
         default=[],
         metavar="NAME",
         type=validate_namespace_name,
-        help="grant permissions only in this namespace (repeatable; default: all namespaces)",
+        help="grant permissions only in this namespace (repeatable)",
     )
     parser.add_argument(
         "--read",
@@ -145,6 +144,11 @@ def _build_parser() -> argparse.ArgumentParser:
         metavar="NAMESPACE",
         type=validate_namespace_name,
         help="bind the role view in this namespace (repeatable); write access is then granted only by -n",
+    )
+    parser.add_argument(
+        "--all-namespaces",
+        action="store_true",
+        help="grant permissions in the whole cluster, also on Nodes, CRDs and ClusterRoleBindings",
     )
     others = parser.add_mutually_exclusive_group()
     others.add_argument(
@@ -188,7 +192,7 @@ def _build_parser() -> argparse.ArgumentParser:
 
 def _check_flags(parser: argparse.ArgumentParser, options: argparse.Namespace) -> None:
     """Exits with a usage error if flags contradict each other, or if --account is malformed."""
-    # An unset shell variable would otherwise create a ServiceAccount with cluster-wide permissions.
+    # An unset shell variable would otherwise create a new ServiceAccount.
     if "" in (options.account, options.group, options.each):
         parser.error("--account, --group and --each cannot be empty: give a name")
     keeps_permissions = options.account or options.group or options.user
@@ -196,6 +200,10 @@ def _check_flags(parser: argparse.ArgumentParser, options: argparse.Namespace) -
     if keeps_permissions and (options.namespace or options.read):
         parser.error(
             "--account, --group and --user do not change permissions: remove --namespace and --read"
+        )
+    if options.all_namespaces and (keeps_permissions or options.namespace or options.read):
+        parser.error(
+            "--all-namespaces cannot be combined with -n, --read, --account, --group or --user"
         )
     for name in options.read:
         if name in options.namespace:
@@ -312,8 +320,9 @@ def _register_new_accounts(options: argparse.Namespace, documents: Sequence[Json
     """
     if options.read:
         _check_and_describe_reading(options, documents)
-    elif not options.namespace and not is_dry_run(options):
-        documents = _omit_widening_bindings(build_kubectl(options), documents)
+    elif not (options.namespace or options.all_namespaces):
+        _check_agents_exist(options, documents)
+        documents = omit_cluster_wide_grants(documents)
     status = apply_or_print_manifests(options, documents)
     if is_dry_run(options):
         Terminal(sys.stderr).print_line(
@@ -335,23 +344,18 @@ def _check_and_describe_reading(
     _print_notes([note])
 
 
-def _omit_widening_bindings(
-    cluster: KubectlClient, documents: Sequence[JsonObject]
-) -> list[JsonObject]:
-    """Omits the cluster-wide binding of each agent that is already limited to some namespaces."""
-    bindings = [
-        document for document in documents if get_string(document, "roleRef", "name") == AGENT_ROLE
-    ]
-    limited = run_concurrently(
-        *(partial(_is_limited, cluster, binding["subjects"][0]["name"]) for binding in bindings)
-    )
-    widening = list(compress(bindings, limited))
-    return [document for document in documents if document not in widening]
-
-
-def _is_limited(cluster: KubectlClient, agent: str) -> bool:
-    bindings = build_bindings_of_limited_agent(agent)
-    return any(get_existing_object(cluster, binding) for binding in bindings)
+def _check_agents_exist(options: argparse.Namespace, documents: Sequence[JsonObject]) -> None:
+    """Raises CountersignError if an agent is new. A dry run reads no cluster, so all are new."""
+    identities = [document for document in documents if document["kind"] == "AgentIdentity"]
+    new = identities
+    if not is_dry_run(options):
+        read = partial(get_existing_object, build_kubectl(options))
+        found = run_concurrently(*(partial(read, identity) for identity in identities))
+        new = [identity for identity, live in zip(identities, found, strict=True) if not live]
+    if new:
+        raise CountersignError(
+            f"Say where the agent {get_name(new[0])} may work: -n NAMESPACE to write there, --read NAMESPACE to only read there, or --all-namespaces to write in the whole cluster. Nothing was changed."
+        )
 
 
 def _warn_of_gitops_account(account: str) -> None:
@@ -428,7 +432,7 @@ def build_one_agent_per_user_manifests(
         if owners.setdefault(agent, person) != person:
             raise CountersignError(
                 f"{owners[agent]} and {person} would both get the agent {agent}. Remove the second from the file, and register their agent separately: "
-                f"{get_program_name()} add agent OTHER --sponsor {person}"
+                f"{get_program_name()} add agent OTHER --sponsor {person} -n NAMESPACE"
             )
     documents: list[JsonObject] = []
     for agent, person in owners.items():

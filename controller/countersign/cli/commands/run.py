@@ -32,7 +32,7 @@ from countersign.cli.cluster.kubectl import (
 )
 from countersign.cli.console.program_name import get_program_name
 from countersign.cli.console.terminal import Terminal
-from countersign.cli.registering.agent_setup import build_agent_manifests
+from countersign.cli.registering.agent_setup import build_agent_manifests, omit_cluster_wide_grants
 from countersign.cli.registering.apply import apply_manifests, get_existing_object
 from countersign.cli.registering.resource_names import derive_agent_name
 from countersign.cli.reviewing.request_names import REVIEWERS
@@ -110,7 +110,7 @@ def run_command(arguments: Sequence[str], overrides_kubeconfig: Callable[[str], 
     if rest and not rest[0].startswith("-"):
         fail_for_missing_double_dash(parser, own, rest[0])
     parser.parse_args(own)  # Parse again, to fail on any unknown arguments that remain
-    if options.new:  # Without a namespace, the agent gets permissions in all.
+    if options.new:
         reject_empty_value(parser, "--namespace", options.namespace)
     if not command:
         Terminal(sys.stderr).print_line(
@@ -315,7 +315,7 @@ def create_agent(
 ) -> None:
     """Creates the agent's missing objects, after the user has confirmed.
 
-    Raises CountersignError if another agent has the name.
+    Raises CountersignError if another agent has the name, or if a new one gets no namespace.
     """
     documents = build_agent_manifests(
         agent,
@@ -330,7 +330,11 @@ def create_agent(
                 f"Agent {agent!a} already exists with another ServiceAccount. Remove --new to use it, or choose another name."
             )
         identity["spec"] = live["spec"]  # Keep the existing identity's sponsors
-    apply_manifests(cluster, terminal, documents, yes=yes)
+    elif not namespace:
+        raise CountersignError(
+            f"Say where the agent {agent} may work: add -n NAMESPACE. Nothing was changed. For --read or --all-namespaces, use: {get_program_name()} add agent {agent}"
+        )
+    apply_manifests(cluster, terminal, omit_cluster_wide_grants(documents), yes=yes)
 
 
 def _add_namespace_flag(parser: argparse.ArgumentParser, help_suffix: str) -> None:

@@ -5,7 +5,7 @@ from typing import Final
 
 from countersign.api.names import ALL_AGENTS, API_VERSION, GROUP, LABEL_ACCOUNTS, RBAC
 from countersign.cli.registering.resource_names import derive_agent_name, derive_reviewer_name
-from countersign.kube.document import Json
+from countersign.kube.document import Json, JsonObject
 
 AGENTS_NAMESPACE: Final = "agents"
 AGENT_ROLE: Final = "countersign-agent"
@@ -156,10 +156,13 @@ def build_sponsor_bindings(name: str, usernames: Sequence[str]) -> list[Json]:
     return [_build_role_binding(f"sponsor-{name}", _REQUESTS_ROLE, people)] if people else []
 
 
-def build_bindings_of_limited_agent(name: str) -> list[Json]:
-    """Returns two ClusterRoleBindings. An agent that is limited to namespaces has at least one."""
-    _, watching = _build_rbac_for_watching_namespaces(name, {}, [AGENTS_NAMESPACE])
-    return [build_change_request_role_binding(name, {}), watching]
+def omit_cluster_wide_grants[T: JsonObject](documents: Sequence[T]) -> list[T]:
+    """Returns the manifests without the ClusterRoleBindings to `AGENT_ROLE`."""
+    return [
+        document
+        for document in documents
+        if document["kind"] != "ClusterRoleBinding" or document["roleRef"]["name"] != AGENT_ROLE
+    ]
 
 
 def build_group_agent_manifests(name: str, group: str) -> list[Json]:

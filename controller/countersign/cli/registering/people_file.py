@@ -77,7 +77,7 @@ def read_usernames(file: str, terminal: Terminal) -> list[str]:
     if prose and has_addresses:
         raise CountersignError(
             f"{file}: these lines look like a title, a header, a placeholder or an address with extra characters: {_quote(prose)}. Correct or remove them. "
-            f"If one is a username, register its agent separately: {get_program_name()} add agent NAME --sponsor USERNAME"
+            f"If one is a username, register its agent separately: {get_program_name()} add agent NAME --sponsor USERNAME -n NAMESPACE"
         )
     doubtful = prose
     if has_addresses:  # step 4

@@ -59,7 +59,7 @@ def fetch_agent_identity(
         if error.is_not_found:
             raise CountersignError(
                 f"There is no agent {agent!a}. List the agents with: kubectl get agentidentities.{GROUP}\n"
-                f"To create it, run: {get_program_name()} {create_command or f'run --new {agent} -- COMMAND'}"
+                f"To create it, run: {get_program_name()} {create_command or f'run --new {agent} -n NAMESPACE -- COMMAND'}"
             ) from None
         if error.is_rbac_denial:
             raise build_not_sponsor_error(cluster, agent, error) from None

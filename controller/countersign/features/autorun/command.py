@@ -176,7 +176,7 @@ def _parse_options(arguments: Sequence[str]) -> argparse.Namespace:
         "-y", "--yes", action="store_true", help="apply the changes without asking for confirmation"
     )
     options = parser.parse_args(arguments)
-    if options.new:  # Without a namespace, the agent gets permissions in all.
+    if options.new:
         reject_empty_value(parser, "--namespace", options.namespace)
     options.namespace = options.namespace or ""
     if not (options.agent or options.off):
@@ -322,7 +322,9 @@ def _build_agent_contexts(
                 else error
             ) from None
     identity = fetch_agent_identity(
-        cluster, autorun_state.agent, create_command=f"autorun --new {autorun_state.agent}"
+        cluster,
+        autorun_state.agent,
+        create_command=f"autorun --new {autorun_state.agent} -n NAMESPACE",
     )
     with create_private_temp_dir() as folder:
         login = AgentCredentialFiles(autorun_state.agent, Path(folder))
@@ -370,7 +372,7 @@ def _build_company_wide_kube_context(
     )
     if not each_has_one and agent not in identities:
         raise CountersignError(
-            f"There is no agent {agent!a}. First create one for each person: {get_program_name()} add agent {agent} --each FILE"
+            f"There is no agent {agent!a}. First create one for each person: {get_program_name()} add agent {agent} --each FILE -n NAMESPACE"
         )
     own = load_current_context(cluster)
     name, place = get_string(get_list(own, "contexts")[0], "name"), get_list(own, "clusters")[0]

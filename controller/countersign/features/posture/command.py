@@ -210,7 +210,7 @@ def _summarize_bypass_assessments(assessments: Mapping[str, Posture]) -> tuple[s
     if not assessments:
         return (
             "No agent is registered, so no agent needs approval. Until you register your AI agents, Countersign does not recognize them as agents.",
-            f"Register one with `{get_program_name()} add agent NAME`.",
+            f"Register one with `{get_program_name()} add agent NAME -n NAMESPACE`.",
         )
     if bypassing := [
         name for name, posture in assessments.items() if not posture.has_no_direct_bypass

@@ -40,7 +40,7 @@ def check_deletion_is_denied(
         return Finding(
             FindingState.FAILED,
             "No agent is registered, so no agent needs approval. Until you register your AI agents, Countersign does not recognize them as agents.",
-            f"register each agent with `kubectl countersign add agent NAME`: {MANUAL}installation/install.md",
+            f"register each agent with `kubectl countersign add agent NAME -n NAMESPACE`: {MANUAL}installation/install.md",
         )
     if all(get_name(each) != DEFAULT_ENVIRONMENT for each in objects.environments):
         return Finding(FindingState.FAILED, NO_DEFAULT, CREATE_DEFAULT)
