@@ -743,6 +743,14 @@ admissionObjects:
         || !(old.?name.orValue("") == new.?name.orValue(""))
         || !(old.?uid.orValue("") == new.?uid.orValue(""))))))))
         || (request.operation in ["UPDATE"]
+        && kind in ["persistentvolumeclaims"])
+        && object.metadata.?managedFields.orValue([]).exists(entry, entry.?manager.orValue("") in ["k3s",
+        "kube-controller-manager"]
+        && entry.?fieldsV1[?"f:spec"][?"f:accessModes"].hasValue())
+        && !oldObject.metadata.?managedFields.orValue([]).exists(entry, entry.?manager.orValue("") in ["k3s",
+        "kube-controller-manager"]
+        && entry.?fieldsV1[?"f:spec"][?"f:accessModes"].hasValue())
+        || (request.operation in ["UPDATE"]
         && kind in ["applications", "applicationsets", "cassandradatacenters", "cephblockpools", "cephclusters",
         "cephfilesystems", "cephobjectstores", "clickhouseinstallations", "clusters", "cronworkflows",
         "customresourcedefinitions", "databases", "elasticsearches", "gateways", "grpcroutes", "helmreleases", "httproutes",

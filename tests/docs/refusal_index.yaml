@@ -58,6 +58,7 @@ Fields that delete data:
 - Agents may not add ownerReferences to existing objects, or to new objects that hold data
 - Agents may not create a protected object with this owner
 - Agents may not put ownerReferences into volumeClaimTemplates
+- Agents may not name Kubernetes' controllers as the field manager of a PVC
 - Agents may not remove finalizers that protect data
 - Agents may not remove this custom resource's finalizers
 - Agents may not make a PersistentVolume delete its disk

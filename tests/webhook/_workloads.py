@@ -27,6 +27,20 @@ def create_object(story, plural, name="web", *, within="payments", by=KIRO_USER,
     )
 
 
+def set_pvc_manager(story, name, manager="kube-controller-manager", *, within="payments"):
+    """Names the PVC's creator in `managedFields`. Kubernetes binds it, whoever that is."""
+    entries = [
+        {"manager": manager, "fieldsV1": {"f:spec": {"f:accessModes": {}}}},
+        {"manager": "kube-controller-manager", "fieldsV1": {"f:spec": {"f:volumeName": {}}}},
+    ]
+    story.world.update(
+        "persistentvolumeclaims",
+        name,
+        lambda pvc: pvc["metadata"].update(managedFields=entries),
+        namespace=within,
+    )
+
+
 def request_deletion(story, plural, name="web", *, within="payments", by=KIRO_USER):
     """Returns the webhook's answer to the deletion. The object stays in the world."""
     return story.main.ask(story.world.build_deletion_request(by, plural, name, namespace=within))

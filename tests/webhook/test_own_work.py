@@ -21,6 +21,7 @@ from tests.webhook._workloads import (
     build_scale_request,
     create_object,
     request_deletion,
+    set_pvc_manager,
 )
 
 WORKLOAD_AND_ROUTE_KINDS = [
@@ -142,7 +143,7 @@ def test_objects_that_a_person_created_do_not_count_as_created_by_their_agent(st
 # ── a preview environment with a database ─────────────────────────────────────────────────────────
 
 
-def create_database(story):
+def create_database(story, manager="kube-controller-manager"):
     """Creates a StatefulSet, and the PVC that its controller would create."""
     create_object(
         story,
@@ -159,7 +160,20 @@ def create_database(story):
         by=None,
         spec={"volumeName": "pv-1"},
     )
+    set_pvc_manager(story, "data-db-0", manager, within="preview")
     story.world.create("persistentvolumes", "pv-1", spec={})
+
+
+def let_statefulset_own_pvc(story):
+    """Its controller does that with `whenDeleted: Delete`, whoever has created the PVC."""
+    uid = story.world.get("statefulsets", "db", namespace="preview")["metadata"]["uid"]
+    owner = {"apiVersion": "apps/v1", "kind": "StatefulSet", "name": "db", "uid": uid}
+    story.world.update(
+        "persistentvolumeclaims",
+        "data-db-0",
+        lambda pvc: pvc["metadata"].update(ownerReferences=[owner]),
+        namespace="preview",
+    )
 
 
 def test_agent_may_delete_its_own_statefulset_pvc_and_namespace(story):
@@ -171,6 +185,57 @@ def test_agent_may_delete_its_own_statefulset_pvc_and_namespace(story):
     )
     assert request_deletion(story, "statefulsets", "db", within="preview").reason is Reason.OWN_WORK
     assert story.delete("preview").reason is Reason.OWN_WORK
+
+
+@pytest.mark.parametrize("manager", ["k3s", "kubectl-create", "helm", ""])
+def test_pvc_under_a_statefulsets_name_is_own_work_only_if_kubernetes_created_it(story, manager):
+    create_database(story, manager)
+    let_statefulset_own_pvc(story)
+    answers = [
+        request_deletion(story, "persistentvolumeclaims", "data-db-0", within="preview"),
+        request_deletion(story, "statefulsets", "db", within="preview"),
+        story.delete("preview"),
+    ]
+    assert {answer.reason for answer in answers} == {
+        Reason.OWN_WORK if manager == "k3s" else Reason.PENDING
+    }
+
+
+MOUNT = {"volumes": [{"name": "data", "persistentVolumeClaim": {"claimName": "data-db-0"}}]}
+MOUNTING_SPECS = {
+    "deployments": {"template": {"spec": MOUNT}},
+    "statefulsets": {"volumeClaimTemplates": [{"metadata": {"name": "data"}}]},
+    "cronjobs": {"jobTemplate": {"spec": {"template": {"spec": MOUNT}}}},
+    "jobs": {"template": {"spec": MOUNT}},
+    "pods": MOUNT,
+}
+
+
+@pytest.mark.parametrize("kind", MOUNTING_SPECS)
+@pytest.mark.parametrize("by", [KIRO_USER, None])
+def test_pvc_is_own_work_only_if_no_workload_of_somebody_else_mounts_it(story, kind, by):
+    for name in ("data-db-0", "unused"):
+        create_object(story, "persistentvolumeclaims", name, within="preview")
+    create_object(story, kind, "db", within="preview", by=by, spec=MOUNTING_SPECS[kind])
+    expected = Reason.OWN_WORK if by else Reason.PENDING
+    assert (
+        request_deletion(story, "persistentvolumeclaims", "data-db-0", within="preview").reason
+        is expected
+    )
+    assert request_deletion(story, "persistentvolumeclaims", "unused", within="preview").allowed
+    assert story.delete("preview").reason is expected
+
+
+def test_statefulset_needs_approval_if_another_workload_mounts_the_pvc_that_it_owns(story):
+    create_database(story)
+    let_statefulset_own_pvc(story)
+    create_object(story, "pods", "db-0", within="preview", by=None, spec=MOUNT)
+    set_owner_reference(story, "pods", "db-0", "statefulsets", "db", within="preview")
+    assert request_deletion(story, "statefulsets", "db", within="preview").reason is Reason.OWN_WORK
+    create_object(
+        story, "deployments", within="preview", by=ERIN, spec=MOUNTING_SPECS["deployments"]
+    )
+    assert request_deletion(story, "statefulsets", "db", within="preview").reason is Reason.PENDING
 
 
 def test_pvc_whose_statefulset_is_gone_does_not_count_as_agent_created(story):
@@ -240,6 +305,7 @@ def test_denial_names_who_created_the_object_that_the_agent_did_not_create(story
 
 def test_new_statefulset_does_not_make_existing_pvcs_count_as_agent_created(story):
     create_object(story, "persistentvolumeclaims", "data-db-0", by=None)
+    set_pvc_manager(story, "data-db-0")
     story.wait(MINUTE)
     create_object(
         story, "statefulsets", "db", spec={"volumeClaimTemplates": [{"metadata": {"name": "data"}}]}
@@ -265,6 +331,7 @@ def test_decoy_statefulset_does_not_make_another_statefulsets_pvcs_count_as_agen
         spec={"volumeClaimTemplates": [{"metadata": {"name": "data"}}]},
     )
     create_object(story, "persistentvolumeclaims", "data-my-db-0", by=None)
+    set_pvc_manager(story, "data-my-db-0")
     assert (
         request_deletion(story, "persistentvolumeclaims", "data-my-db-0").reason is Reason.PENDING
     )
@@ -458,8 +525,9 @@ def test_scaling_a_deleted_deployment_opens_no_change_request(story):
 def test_decoy_does_not_gain_the_pvcs_of_an_unreadable_statefulset(story):
     templates = [{"metadata": {"name": name}} for name in ("data-my", "logs")]
     create_object(story, "statefulsets", "db", spec={"volumeClaimTemplates": templates})
-    create_object(story, "statefulsets", "my-db", by=None)
+    create_object(story, "statefulsets", "my-db")  # Anybody else's might also mount every PVC.
     story.world.update("statefulsets", "my-db", keep_only_metadata, namespace="payments")
     for name, reason in (("data-my-db-0", Reason.PENDING), ("logs-db-0", Reason.OWN_WORK)):
         create_object(story, "persistentvolumeclaims", name, by=None)
+        set_pvc_manager(story, name)
         assert request_deletion(story, "persistentvolumeclaims", name).reason is reason

@@ -13,6 +13,7 @@ from tests.webhook._workloads import (
     create_dependent,
     create_object,
     request_deletion,
+    set_pvc_manager,
 )
 
 PVCS = "persistentvolumeclaims"
@@ -63,6 +64,7 @@ def test_new_pvc_of_a_replaced_stateful_set_requires_approval(story):
             spec={"volumeClaimTemplates": [{"metadata": {"name": "data"}}]},
         )
         create_object(story, PVCS, f"data-{name}-1", by=None)
+        set_pvc_manager(story, f"data-{name}-1")
     assert request_deletion(story, PVCS, "data-db-1").reason is Reason.PENDING
     assert request_deletion(story, PVCS, "data-scratch-1").reason is Reason.OWN_WORK
 

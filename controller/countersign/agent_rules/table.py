@@ -39,9 +39,12 @@ from countersign.api.data_owners import GITOPS_KINDS
 from countersign.api.deletion_triggers import PVC_DELETING_POD_ANNOTATIONS
 from countersign.api.deployers import ARGO_CD, FLUX, SOURCES
 from countersign.api.names import RBAC
-from countersign.api.protected_kinds import NAMESPACES
+from countersign.api.protected_kinds import NAMESPACES, PVCS
 from countersign.api.types import GroupResource, Target
 from countersign.decision.labels import FINALIZER_PROTECTED_KINDS
+from countersign.decision.own_work import CONTROLLER_MANAGERS, is_pvc_from_controller
+from countersign.kube.cel import quote_string_list
+from countersign.kube.decoder import get_dropped_oddity
 from countersign.kube.terms import (
     IS_NEW,
     NAME,
@@ -109,6 +112,20 @@ def _removes_protective_finalizer(finalizer: CelTerm) -> CelTerm:
     return matters & ~finalizer.is_in(NEW.get_field("metadata.finalizers", []))
 
 
+def _gains_controller_manager() -> CelTerm:
+    """Whether an update makes `is_pvc_from_controller` true. Unreadable `managedFields` may."""
+    is_controller = f'entry.?manager.orValue("") in {quote_string_list(CONTROLLER_MANAGERS)}'
+    has_field = 'entry.?fieldsV1[?"f:spec"][?"f:accessModes"].hasValue()'
+    test = f"metadata.?managedFields.orValue([]).exists(entry, {is_controller} && {has_field})"
+    return CelTerm(
+        f"object.{test} && !oldObject.{test}",
+        lambda scope: (
+            (is_pvc_from_controller(scope["object"]) or get_dropped_oddity(scope["object"]))
+            and not is_pvc_from_controller(scope["oldObject"])
+        ),
+    )
+
+
 def _drops_database() -> CelTerm:
     """Whether the request may make CloudNativePG drop a database, now or at a later deletion.
 
@@ -147,6 +164,14 @@ _AGENT_RULES: Final = (
         "Agents may not put ownerReferences into volumeClaimTemplates: deleting the owner would delete the PVCs without approval. "
         "Retry without them.",
         data_deletion.CLAIM_TEMPLATE_GAINS_OWNER,
+        denies_in_audit=True,
+    ),
+    AgentRule(
+        "ClaimManager",
+        [ResourceRule(PVCS.group, [PVCS.resource], _UPDATE)],
+        "Agents may not name Kubernetes' controllers as the field manager of a PVC, since that says who created it. "
+        "Retry without --field-manager, and without changing metadata.managedFields.",
+        _gains_controller_manager(),
         denies_in_audit=True,
     ),
     AgentRule(

@@ -2,8 +2,8 @@
 
 It reads the creator annotation on an object, or on its owner if an operator has created it.
 
-A StatefulSet's PVCs are created by its controller, so the StatefulSet's creator counts. A PVC that
-is bound to a volume older than itself has no known creator, because the volume may hold somebody
+If a StatefulSet's controller has created a PVC, the StatefulSet's creator counts. A PVC that is
+bound to a volume older than itself has no known creator, because the volume may hold somebody
 else's data.
 """
 
@@ -17,7 +17,7 @@ from countersign.api.retained_volumes import parse_volume
 from countersign.api.types import GroupResource, Target
 from countersign.cache.owners import OwnerResolver, trim_to_ownership_fields
 from countersign.cache.workload_owners import ReadTarget
-from countersign.decision.own_work import get_creator
+from countersign.decision.own_work import get_creator, is_pvc_from_controller
 from countersign.decision.statefulset_retention import select_stateful_set_pvcs
 from countersign.kube.document import (
     JsonObject,
@@ -33,6 +33,7 @@ from countersign.kube.document import (
 # The maximum number of objects to read, one after the other, to find who created something. If more
 # reads are needed, the creator counts as unknown.
 _MAX_READS: Final = 50
+_FROM_CONTROLLER: Final = "fromController"
 
 
 class CreatorFinder:
@@ -75,7 +76,7 @@ class CreatorFinder:
 
     async def _find_object_creator(self, kind: GroupResource, document: JsonObject) -> str:
         marked = _get_recorded_creator(kind, document)
-        if marked or _has_built_in_owner(document):
+        if marked or has_built_in_owner(document):
             return marked
         above = await self._ancestry.find_owners(document)
         self.sources.update(above.owners)
@@ -94,7 +95,7 @@ class CreatorFinder:
         2. It has a creator annotation of its own: that creator.
         3. Its volume has saved its creator, and it has no owner: the saved creator. But if its name
            matches a StatefulSet whose creator is another one or unknown, its own is unknown too.
-        4. Its name matches StatefulSets: their creator.
+        4. Its name matches StatefulSets: their creator if Kubernetes created it, or else unknown.
         5. Otherwise its owners decide, as for any other object.
 
         A name matches if the StatefulSet would give it to a PVC, as `db` does to `data-db-0`.
@@ -139,6 +140,14 @@ def trim_stateful_set(document: JsonObject) -> JsonObject:
     return {**trim_to_ownership_fields(document), "spec": {"volumeClaimTemplates": names}}
 
 
+def trim_pvc(document: JsonObject) -> JsonObject:
+    """The parts of a PVC that identify its creator."""
+    return {
+        **trim_to_ownership_fields(document),
+        _FROM_CONTROLLER: is_pvc_from_controller(document),
+    }
+
+
 def _get_creator_saved_on_volume(volume: JsonObject | None, pvc: JsonObject) -> str:
     """The creator that the operator saved for this very PVC when it retained the volume, or "".
 
@@ -158,6 +167,8 @@ def _get_creator_from_stateful_sets(pvc: JsonObject, matching_sets: Sequence[Jso
     A PVC's name can match several StatefulSets. The PVC's creator is then known only if all of
     those StatefulSets have the same creator.
     """
+    if not pvc.get(_FROM_CONTROLLER):
+        return ""  # Somebody has prepared it for the StatefulSet, for example with restored data.
     creators = set()
     for stateful_set in matching_sets:
         if _is_not_older_than(pvc, stateful_set):
@@ -167,7 +178,7 @@ def _get_creator_from_stateful_sets(pvc: JsonObject, matching_sets: Sequence[Jso
     return creators.pop() if len(creators) == 1 else ""
 
 
-def _has_built_in_owner(document: JsonObject) -> bool:
+def has_built_in_owner(document: JsonObject) -> bool:
     """Whether an owner is of a built-in kind. The owners then do not show who created the object.
 
     An operator creates objects on behalf of whoever created its custom resource. But no Service

@@ -9,10 +9,12 @@ from collections.abc import Collection, Mapping, Sequence
 from dataclasses import replace
 from functools import partial
 from http import HTTPStatus
+from itertools import chain
 from typing import Final, NoReturn
 from urllib.parse import quote
 
 from countersign.api.data_owners import DATA_OWNERS, GITOPS_KINDS
+from countersign.api.names import LABEL_AGENT
 from countersign.api.protected_kinds import (
     CREATOR_TRACKED_KINDS,
     DATA_KINDS,
@@ -21,14 +23,20 @@ from countersign.api.protected_kinds import (
     get_affected_namespace,
 )
 from countersign.api.types import GroupResource, Losses, Target
-from countersign.cache.creators import CreatorFinder, trim_stateful_set
+from countersign.cache.creators import (
+    CreatorFinder,
+    has_built_in_owner,
+    trim_pvc,
+    trim_stateful_set,
+)
 from countersign.cache.custom_contents import CustomContents, ListSlots
 from countersign.cache.discovery import BUILT_IN_API_PATHS, discover_namespaced_kinds
 from countersign.cache.owners import find_owned_pvcs, is_ephemeral_pvc, trim_to_ownership_fields
 from countersign.cache.targets import ApiTargetReader
+from countersign.cache.used_pvcs import WORKLOAD_KINDS, NamespacePvcs
 from countersign.decision.own_work import NEVER_OWN
 from countersign.kube.api import METADATA_ONLY, Api, ApiError, NotFoundError
-from countersign.kube.document import JsonObject, get_name, get_namespace, get_uid
+from countersign.kube.document import JsonObject, get_name, get_namespace, get_string, get_uid
 
 _UNKNOWN_CREATOR: Final = frozenset({""})
 
@@ -58,8 +66,19 @@ def _raise_for_third_party_kind(kind: GroupResource, error: ApiError) -> NoRetur
     raise _UnlistableKindError([kind]) from error
 
 
+def _may_be_of_others(kind: GroupResource, workload: JsonObject) -> bool:
+    """Pods, Jobs and ReplicaSets record no creator, so those of a workload or an agent are left out.
+
+    An agent gains nothing by labelling somebody else's, since it may delete these kinds anyway.
+    """
+    is_from_agent = get_string(workload, "metadata", "labels", LABEL_AGENT)
+    return kind in CREATOR_TRACKED_KINDS or not (is_from_agent or has_built_in_owner(workload))
+
+
 class LossCreatorReader:
-    def __init__(self, api: Api, reader: ApiTargetReader) -> None:
+    def __init__(self, api: Api, reader: ApiTargetReader, *, with_mounts: bool) -> None:
+        """With `with_mounts`, whoever created a workload that mounts a lost PVC counts too."""
+        self._with_mounts = with_mounts
         self._api = api
         self._reader = reader
         self._list_slots = ListSlots()
@@ -117,7 +136,7 @@ class LossCreatorReader:
         # 1. List the PVCs, and the StatefulSets on whose behalf a controller may have created them.
         within = f"/namespaces/{quote(namespace, safe='')}"
         pvcs = await self._reader.list_objects(
-            f"/api/v1{within}/persistentvolumeclaims", trim_to_ownership_fields, timeout
+            f"/api/v1{within}/persistentvolumeclaims", trim_pvc, timeout
         )
         stateful_sets = await self._reader.list_objects(
             f"/apis/apps/v1{within}/statefulsets", trim_stateful_set, timeout
@@ -154,13 +173,38 @@ class LossCreatorReader:
         finder = CreatorFinder(resolver, read_volume, stateful_sets)
         creators = await finder.find_creators(objects, lost_pvcs)
         data_creators = await finder.find_creators(data_objects, [])
+        mounting = await self._list_mounting_workloads(within, lost_pvcs, timeout)
+        users = await finder.find_creators(mounting, [])
         return replace(
             losses,
-            creators=frozenset(creators),
+            creators=frozenset({*creators, *users}),
             data_creators=frozenset(data_creators),
             examples=tuple(creators.items()),
             creator_sources=frozenset(finder.sources),
         )
+
+    async def _list_mounting_workloads(
+        self, within: str, pvcs: Sequence[JsonObject], timeout: float
+    ) -> list[tuple[GroupResource, JsonObject]]:
+        """The workloads that would lose their data with these PVCs.
+
+        Raises ApiError, MalformedObjectError.
+        """
+        if not (self._with_mounts and pvcs):
+            return []
+        lost = NamespacePvcs()
+        for pvc in pvcs:
+            lost.add(pvc)
+
+        def trim(workload: JsonObject) -> JsonObject:
+            return trim_to_ownership_fields(workload) if any(lost.find_used_by(workload)) else {}
+
+        async def list_kind(kind: GroupResource) -> list[tuple[GroupResource, JsonObject]]:
+            path = f"{BUILT_IN_API_PATHS[kind.group]}{within}/{kind.resource}"
+            found = filter(None, await self._reader.list_objects(path, trim, timeout))
+            return [(kind, workload) for workload in found if _may_be_of_others(kind, workload)]
+
+        return list(chain.from_iterable(await asyncio.gather(*map(list_kind, WORKLOAD_KINDS))))
 
     async def _list_namespace_contents(
         self, within: str, kinds: Collection[GroupResource], timeout: float

@@ -46,11 +46,14 @@ from countersign.kube.errors import CannotDecideError, MalformedObjectError
 
 class LossCounter:
     def __init__(self, api: Api, reader: ApiTargetReader, *, with_dependents: bool) -> None:
-        """Without `with_dependents`, step 2 is left out. Only decisions need it."""
+        """Without `with_dependents`, step 2 and the PVCs' mounts are left out.
+
+        Only decisions need them.
+        """
         self._api = api
         self._reader = reader
         self._with_dependents = with_dependents
-        self._creators = LossCreatorReader(api, reader)
+        self._creators = LossCreatorReader(api, reader, with_mounts=with_dependents)
 
     async def compute_losses(
         self,

@@ -42,7 +42,7 @@ WORKLOAD_KINDS: Final = tuple(
 """A third-party kind that runs pods is found through these pods."""
 
 
-class _NamespacePvcs:
+class NamespacePvcs:
     """The UIDs of one namespace's PVCs, by the names that a workload can give."""
 
     def __init__(self) -> None:
@@ -78,7 +78,7 @@ async def find_used_pvcs(
     An owner that cannot be read may count as the target, so each UID maps to whether it is
     certain. Raises ApiError, MalformedObjectError.
     """
-    by_namespace: defaultdict[str, _NamespacePvcs] = defaultdict(_NamespacePvcs)
+    by_namespace: defaultdict[str, NamespacePvcs] = defaultdict(NamespacePvcs)
     for pvc in pvcs:
         by_namespace[get_namespace(pvc)].add(pvc)
     if not by_namespace:

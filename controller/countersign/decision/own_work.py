@@ -38,10 +38,26 @@ from countersign.api.types import (
 from countersign.decision.classify import Deletion
 from countersign.decision.identify import Actor, Agent, Human
 from countersign.decision.snapshot import Snapshot
+from countersign.kube.document import JsonObject, get_list, get_mapping, get_string
 
 _LABELS: Final = (LABEL_AGENT, LABEL_PERSON)
 NEVER_OWN: Final = "\0"
 """In `Losses.examples`, this replaces the creator of an object that is never own work."""
+CONTROLLER_MANAGERS: Final = ("k3s", "kube-controller-manager")
+"""The names under which Kubernetes' own controllers appear in `managedFields`."""
+
+
+def is_pvc_from_controller(pvc: JsonObject | None) -> bool:
+    """Whether one of Kubernetes' own controllers created the PVC.
+
+    `accessModes` is required and immutable, so its field manager is the PVC's creator. A client can
+    rewrite `managedFields`, which the agent rule `ClaimManager` denies.
+    """
+    return any(
+        get_string(entry, "manager") in CONTROLLER_MANAGERS
+        and "f:accessModes" in get_mapping(entry, "fieldsV1", "f:spec")
+        for entry in get_list(pvc, "metadata", "managedFields")
+    )
 
 
 def get_creator(target: Target, labels: Mapping[str, str], annotations: Mapping[str, str]) -> str:

@@ -19,6 +19,7 @@ from tests.support.objects import HOUR, MINUTE
 from tests.support.operator import OperatorHarness
 from tests.support.replicas import KIRO_USER, get_change_request_name
 from tests.webhook._reviews import request_and_approve_deletion
+from tests.webhook._workloads import set_pvc_manager
 
 CLAIMS = "persistentvolumeclaims"
 OWN_WORK_METADATA = {
@@ -149,6 +150,7 @@ def test_volumes_of_agent_created_pvcs_are_retained(story, operator, what):
         "data-db-0",
         **(OWN_WORK_METADATA if what == "claim" else {"ownerReferences": [owner]}),
     )
+    set_pvc_manager(story, "data-db-0")
     ask = {
         "claim": lambda: request_deletion(story, CLAIMS, "data-db-0"),
         "set": lambda: request_deletion(story, "statefulsets", "db"),
