@@ -235,7 +235,7 @@ class TestShards:
         )
         owners = frozenset((STATEFUL_SETS, f"{index:036}") for index in range(99))
         site = replace(SITE, deletion_triggers=triggers, observed=ObservedOwners(objects=owners))
-        agents = build_many_agents(725, length=32)
+        agents = build_many_agents(715, length=32)
         built = compile_admission_objects(site, agents, (DEFAULT,), privileged=privileged)
         entries = find_webhook_configuration(built).body["webhooks"]
         conditions = [each["expression"] for entry in entries for each in entry["matchConditions"]]
