@@ -462,6 +462,7 @@ rules:
   - countersign-leaving
   - countersign-records
   - countersign-suspended
+  - countersign-volume-hold
   verbs: [patch, delete]
 # The hardened profile's policies. The operator deletes them in the standard profile.
 - apiGroups: [admissionregistration.k8s.io]
@@ -593,6 +594,8 @@ rules:
 - apiGroups: [""]
   resources: [persistentvolumes]
   verbs: [list, watch, patch]
+# To try the policy countersign-volume-hold. The policy countersign-kept allows only dry runs.
+- {apiGroups: [""], resources: [persistentvolumes/status], verbs: [patch]}
 # --- PVCs and workloads, to see what owns them.
 - {apiGroups: [""], resources: [persistentvolumeclaims, services], verbs: [watch]}
 - {apiGroups: [apps], resources: [daemonsets, deployments, statefulsets], verbs: [watch]}
@@ -1727,6 +1730,8 @@ spec:
   except:
     []
   ownWork: "24h"
+  retainVolumes: Always
+  recordDeletions: Always
   mode: Enforce
   approvals:
     hardwareKeysOnly: false

@@ -1604,9 +1604,9 @@ spec:
                 - OnApproval
                 type: string
               retainVolumes:
-                description: 'OnApproval (the default): the volumes of approved deletions and of own work are retained. Always: every bound volume
-                  is set to Retain in advance, so that its disk stays for keepDeleted whoever deletes its PVC. This also applies in Audit mode.
-                  A disk that its creator deletes as own work goes at most twice ownWork after its creation.'
+                description: 'OnApproval (the default): the volumes of approved deletions and of own work are retained. Always: the disk of every
+                  bound volume stays for keepDeleted, whoever deletes its PVC. This also applies in Audit mode. A disk that its creator deletes
+                  as own work goes at most twice ownWork after its creation.'
                 enum:
                 - OnApproval
                 - Always

@@ -38,9 +38,6 @@ spec:
     mode: enabled
   values:
     clusterName: prod-eu-1
-    default:   # so that `undo` can restore what Flux prunes
-      recordDeletions: Always
-      retainVolumes: Always
     image:
       repository: registry.example.com/countersign
       tag: 0.1.0-3f9a1c2e77ab

@@ -2133,6 +2133,220 @@ admissionObjects:
         || ((request.resource.resource + (request.resource.group == "" ? "" : "." + request.resource.group) in ["pods",
         "replicasets.apps", "controllerrevisions.apps", "endpointslices.discovery.k8s.io", "jobs.batch"])
         && (oldObject.metadata.?ownerReferences.orValue([]).exists(owner, owner.?controller.orValue(false)))))
+  - name: always.history.kube-countersign.dev
+    clientConfig:
+      service:
+        namespace: countersign
+        name: countersign-webhook
+        path: /deletions/UID-OF-HISTORY-NAMESPACE
+        port: 443
+      caBundle: CERTIFICATES
+    rules:
+    - apiGroups: ['']
+      apiVersions: ['*']
+      operations: [DELETE]
+      resources:
+      - configmaps
+      - endpoints
+      - limitranges
+      - namespaces
+      - nodes
+      - persistentvolumeclaims
+      - persistentvolumes
+      - podtemplates
+      - replicationcontrollers
+      - resourcequotas
+      - secrets
+      - serviceaccounts
+      - services
+      scope: Namespaced
+    - apiGroups:
+      - apiextensions.k8s.io
+      - apps
+      - autoscaling
+      - batch
+      - discovery.k8s.io
+      - networking.k8s.io
+      - node.k8s.io
+      - policy
+      - rbac.authorization.k8s.io
+      - resource.k8s.io
+      - scheduling.k8s.io
+      - storage.k8s.io
+      apiVersions: ['*']
+      operations: [DELETE]
+      resources: ['*']
+      scope: Namespaced
+    - apiGroups: ['']
+      apiVersions: ['*']
+      operations: [DELETE]
+      resources: [namespaces]
+      scope: '*'
+    failurePolicy: Ignore
+    matchPolicy: Exact
+    namespaceSelector:
+      matchExpressions:
+      - key: kubernetes.io/metadata.name
+        operator: NotIn
+        values: [countersign, countersign-history, kube-system]
+    objectSelector: {}
+    sideEffects: NoneOnDryRun
+    timeoutSeconds: 10
+    admissionReviewVersions: [v1]
+    matchConditions:
+    - name: condition-1
+      expression: >-
+        !((has(oldObject.metadata.deletionTimestamp))
+        || ((request.resource.resource + (request.resource.group == "" ? "" : "." + request.resource.group) in ["pods",
+        "replicasets.apps", "controllerrevisions.apps", "endpointslices.discovery.k8s.io", "jobs.batch"])
+        && (oldObject.metadata.?ownerReferences.orValue([]).exists(owner, owner.?controller.orValue(false)))))
+    - name: no-dry-run
+      expression: '!request.?dryRun.orValue(false)'
+  - name: always-cluster.history.kube-countersign.dev
+    clientConfig:
+      service:
+        namespace: countersign
+        name: countersign-webhook
+        path: /cluster-deletions/UID-OF-HISTORY-NAMESPACE
+        port: 443
+      caBundle: CERTIFICATES
+    rules:
+    - apiGroups: [apiregistration.k8s.io]
+      apiVersions: ['*']
+      operations: [DELETE]
+      resources: [apiservices]
+      scope: Cluster
+    - apiGroups: [networking.k8s.io]
+      apiVersions: ['*']
+      operations: [DELETE]
+      resources: [ingressclasses]
+      scope: Cluster
+    - apiGroups: [node.k8s.io]
+      apiVersions: ['*']
+      operations: [DELETE]
+      resources: [runtimeclasses]
+      scope: Cluster
+    - apiGroups: [rbac.authorization.k8s.io]
+      apiVersions: ['*']
+      operations: [DELETE]
+      resources: [clusterrolebindings, clusterroles]
+      scope: Cluster
+    - apiGroups: [resource.k8s.io]
+      apiVersions: ['*']
+      operations: [DELETE]
+      resources: [deviceclasses]
+      scope: Cluster
+    - apiGroups: [scheduling.k8s.io]
+      apiVersions: ['*']
+      operations: [DELETE]
+      resources: [priorityclasses]
+      scope: Cluster
+    - apiGroups: [storage.k8s.io]
+      apiVersions: ['*']
+      operations: [DELETE]
+      resources: [csidrivers, storageclasses, volumeattributesclasses]
+      scope: Cluster
+    failurePolicy: Ignore
+    matchPolicy: Exact
+    namespaceSelector: {}
+    objectSelector: {}
+    sideEffects: NoneOnDryRun
+    timeoutSeconds: 10
+    admissionReviewVersions: [v1]
+    matchConditions:
+    - name: condition-1
+      expression: >-
+        (request.resource.group in ["apiregistration.k8s.io", "networking.k8s.io", "node.k8s.io", "rbac.authorization.k8s.io",
+        "resource.k8s.io", "scheduling.k8s.io", "storage.k8s.io"])
+        ||
+        (!(request.userInfo.?username.orValue("").matches("^(?s:system:.*|arn:aws[a-z-]*:sts::[0-9]+:assumed-role/AWSServiceRoleForAmazonEKS/[^/]+|eks:(managed|addon-manager|node-manager)|eks:(cloud-controller-manager|network-policy-controller|vpc-resource-controller)|(aks|hcp)Service|service-[0-9]+@container-engine-robot[.]iam[.]gserviceaccount[.]com)$")))
+        || (oldObject.metadata.?annotations["meta.helm.sh/release-name"].hasValue())
+        || (oldObject.metadata.?annotations["argocd.argoproj.io/tracking-id"].hasValue())
+        || (oldObject.metadata.?labels["app.kubernetes.io/instance"].hasValue())
+        || (oldObject.metadata.?labels["argocd.argoproj.io/instance"].hasValue())
+        || (oldObject.metadata.?labels["helm.toolkit.fluxcd.io/name"].hasValue())
+        || (oldObject.metadata.?labels["kustomize.toolkit.fluxcd.io/name"].hasValue())
+    - name: condition-2
+      expression: >-
+        !((has(oldObject.metadata.deletionTimestamp))
+        || ((request.resource.group == "apiregistration.k8s.io")
+        && (!has(oldObject.spec.service)))
+        || ((oldObject.metadata.name.startsWith("countersign-"))
+        && (oldObject.metadata.?labels["app.kubernetes.io/part-of"].orValue("") == "countersign")))
+    - name: no-dry-run
+      expression: '!request.?dryRun.orValue(false)'
+  - name: always-crds.history.kube-countersign.dev
+    clientConfig:
+      service:
+        namespace: countersign
+        name: countersign-webhook
+        path: /cluster-deletions/UID-OF-HISTORY-NAMESPACE
+        port: 443
+      caBundle: CERTIFICATES
+    rules:
+    - apiGroups: [apiextensions.k8s.io]
+      apiVersions: ['*']
+      operations: [DELETE]
+      resources: [customresourcedefinitions]
+      scope: Cluster
+    failurePolicy: Ignore
+    matchPolicy: Exact
+    namespaceSelector: {}
+    objectSelector: {}
+    sideEffects: NoneOnDryRun
+    timeoutSeconds: 10
+    admissionReviewVersions: [v1]
+    matchConditions:
+    - name: condition-1
+      expression: '!((has(oldObject.metadata.deletionTimestamp)) || (oldObject.spec.group == "kube-countersign.dev"))'
+    - name: no-dry-run
+      expression: '!request.?dryRun.orValue(false)'
+  - name: always-system.history.kube-countersign.dev
+    clientConfig:
+      service:
+        namespace: countersign
+        name: countersign-webhook
+        path: /cluster-deletions/UID-OF-HISTORY-NAMESPACE
+        port: 443
+      caBundle: CERTIFICATES
+    rules:
+    - apiGroups: [rbac.authorization.k8s.io]
+      apiVersions: ['*']
+      operations: [DELETE]
+      resources: [rolebindings]
+      scope: Namespaced
+    - apiGroups: [rbac.authorization.k8s.io]
+      apiVersions: ['*']
+      operations: [DELETE]
+      resources: [roles]
+      scope: Namespaced
+    - apiGroups: ['']
+      apiVersions: ['*']
+      operations: [DELETE]
+      resources: [services]
+      scope: Namespaced
+    failurePolicy: Ignore
+    matchPolicy: Exact
+    namespaceSelector:
+      matchExpressions:
+      - key: kubernetes.io/metadata.name
+        operator: In
+        values: [kube-system]
+    objectSelector:
+      matchExpressions:
+      - key: app.kubernetes.io/managed-by
+        operator: In
+        values: [Helm]
+    sideEffects: NoneOnDryRun
+    timeoutSeconds: 10
+    admissionReviewVersions: [v1]
+    matchConditions:
+    - name: condition-1
+      expression: >-
+        !((has(oldObject.metadata.deletionTimestamp))
+        || (oldObject.metadata.?annotations["meta.helm.sh/release-namespace"].orValue("kube-system") == "kube-system"))
+    - name: no-dry-run
+      expression: '!request.?dryRun.orValue(false)'
 - apiVersion: admissionregistration.k8s.io/v1
   kind: ValidatingAdmissionPolicy
   metadata:
@@ -4265,6 +4479,8 @@ admissionObjects:
         !((request.resource.resource in ["persistentvolumes"])
         && ((object == null ? "" :
         object.metadata.?annotations["kube-countersign.dev/kept"].orValue("")).matches("\u0022policy\u0022:\u0022(Delete|Recycle)\u0022[^{}]*[}]$"))
+        && ((object == null ? "" :
+        object.metadata.?annotations["kube-countersign.dev/kept"].orValue("")).matches("\u0022(setOn\u0022:\u0022[^\u0022]|released\u0022:\u0022|record\u0022:\u0022)"))
         && (object.spec.persistentVolumeReclaimPolicy == "Retain")
         && (object.spec == oldObject.spec)
         && (object.metadata.?labels == oldObject.metadata.?labels)
@@ -4326,6 +4542,11 @@ admissionObjects:
         apiVersions: ['*']
         operations: [CREATE, UPDATE, DELETE]
         resources: [persistentvolumes]
+        scope: '*'
+      - apiGroups: ['']
+        apiVersions: ['*']
+        operations: [UPDATE]
+        resources: [persistentvolumes/status]
         scope: '*'
     matchConditions:
     - name: a-kept-volume-or-the-operator
@@ -4430,6 +4651,12 @@ admissionObjects:
         Countersign's own label and annotation. A mutating policy or webhook changed more in the same request: remove that
         policy or webhook.
       reason: Forbidden
+    - expression: >-
+        (request.?subResource.orValue("") == "")
+        || (!(request.userInfo.?username.orValue("") == "system:serviceaccount:countersign:countersign-operator"))
+        || (request.?dryRun.orValue(false))
+      message: Countersign's operator may write the status of a PersistentVolume only in a dry run.
+      reason: Forbidden
 - apiVersion: admissionregistration.k8s.io/v1
   kind: ValidatingAdmissionPolicyBinding
   metadata:
@@ -4446,6 +4673,52 @@ admissionObjects:
   spec:
     policyName: countersign-kept
     validationActions: [Deny]
+- apiVersion: admissionregistration.k8s.io/v1
+  kind: ValidatingAdmissionPolicy
+  metadata:
+    name: countersign-volume-hold
+    labels:
+      app.kubernetes.io/name: countersign
+      app.kubernetes.io/managed-by: countersign-operator
+  spec:
+    failurePolicy: Fail
+    matchConstraints:
+      matchPolicy: Equivalent
+      namespaceSelector: {}
+      objectSelector: {}
+      resourceRules:
+      - apiGroups: ['']
+        apiVersions: ['*']
+        operations: [UPDATE]
+        resources: [persistentvolumes/status]
+        scope: '*'
+    validations:
+    - expression: >-
+        !((object.?status.phase.orValue("") == "Released")
+        && (oldObject.?status.phase.orValue("") != "Released")
+        && ((object.spec.persistentVolumeReclaimPolicy != "Retain")
+        || (request.userInfo.?username.orValue("") == "system:serviceaccount:countersign:countersign-operator")))
+      message: >-
+        Countersign holds this PersistentVolume until its operator has set it to Retain, so that its disk is not deleted. If
+        Countersign no longer runs, set spec.persistentVolumeReclaimPolicy to Retain yourself, or remove the label
+        kube-countersign.dev/kept to let the disk be deleted.
+      reason: Forbidden
+- apiVersion: admissionregistration.k8s.io/v1
+  kind: ValidatingAdmissionPolicyBinding
+  metadata:
+    name: countersign-volume-hold
+    labels:
+      app.kubernetes.io/name: countersign
+      app.kubernetes.io/managed-by: countersign-operator
+  spec:
+    policyName: countersign-volume-hold
+    validationActions: [Deny]
+    matchResources:
+      matchPolicy: Equivalent
+      namespaceSelector: {}
+      objectSelector:
+        matchLabels:
+          kube-countersign.dev/kept: always
 - apiVersion: admissionregistration.k8s.io/v1
   kind: ValidatingAdmissionPolicy
   metadata:

@@ -5,7 +5,7 @@ Each installation runs beside a new bare control plane. Each request goes to the
 that load on the machine affects both equally. 20 agents are registered, none is active, and no
 environment requires approval from humans.
 
-`defaults` has the chart's default values. `always` adds the README's two `Always` values.
+`on-approval` records and retains only approved deletions. `always` has the chart's defaults.
 `bare-policy` has the minimum that can distinguish agents' writes from humans' writes: one policy
 that would label Deployments, and one webhook that would receive everything else. Latency is
 measured at the client. CPU is the API server's usage per request, minus its idle usage, which is
@@ -25,6 +25,7 @@ from pathlib import Path
 from tests.bench.measuring import misses_ratio
 from tests.controlplane import kubeconfig, people, up
 from tests.controlplane.api import Api, ApiResponse, Json, path
+from tests.controlplane.chart import ON_APPROVAL
 from tests.controlplane.cluster import Cluster
 from tests.controlplane.objects import DEFAULT, MERGE, deployment, manifest
 from tests.controlplane.paths import ROOT, Layout
@@ -36,12 +37,12 @@ from tests.e2e._recording import wait_until_recording
 REQUESTS = int(os.environ.get("BENCH_REQUESTS", "1080"))
 AGENTS = 20
 # The highest allowed ratio to the latency without Countersign, averaged over all kinds of request.
-# It applies to `defaults`. The goals for recorded deletions are in deletions.py.
+# It applies to `on-approval`. The goals for recorded deletions are in deletions.py.
 GOAL = 1.20
 _SPACE = "bystanders"
 _IDLE = 5.0  # seconds
 _FLOOR = "bare-policy"
-_DEFAULTS = "defaults"
+_ON_APPROVAL = "on-approval"
 _ALWAYS = "always"
 _RULE = {
     "apiGroups": ["apps"],
@@ -97,7 +98,7 @@ Step = Callable[[Api, int], ApiResponse]
 
 def main() -> int:
     progress = Progress(sys.stderr)
-    return max(_compare_with_bare(name, progress) for name in (_DEFAULTS, _ALWAYS, _FLOOR))
+    return max(_compare_with_bare(name, progress) for name in (_ON_APPROVAL, _ALWAYS, _FLOOR))
 
 
 def _compare_with_bare(name: str, progress: Progress) -> int:
@@ -116,7 +117,7 @@ def start_control_plane(
     """Starts a separate control plane. Countersign is installed unless the name begins with `bare`."""
     layout = Layout(ROOT / f".cluster-bench-{name}")
     try:
-        up.up(layout, "local", progress, bare=name.startswith("bare"))
+        up.up(layout, "local", progress, bare=name.startswith("bare"), values=ON_APPROVAL)
         with (
             Api(kubeconfig.load(layout.kubeconfig)) as admin,
             Api(kubeconfig.load(layout.user("alice"))) as person,
@@ -272,7 +273,7 @@ def print_report(name: str, paid: Mapping[tuple[str, str], RequestCost]) -> int:
         mean_latency = statistics.mean(latency[kind] for kind in group)
         mean_cpu = statistics.mean(cpu[kind] for kind in group)
         print(f"  {title}, on average: latency {mean_latency:.3f}, CPU {mean_cpu:.3f}", flush=True)
-    if name != _DEFAULTS:
+    if name != _ON_APPROVAL:
         return 0
     overall = statistics.mean(latency.values())
     return int(misses_ratio("latency", overall, GOAL, "that without Countersign"))

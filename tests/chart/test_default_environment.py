@@ -96,19 +96,32 @@ def test_retention_of_deleted_data_defaults_to_seven_days_and_can_be_zero(chart:
     )
 
 
-def test_retain_volumes_is_rendered_only_if_it_is_always(chart: Chart) -> None:
-    """Pods from before an upgrade reject unknown fields."""
-    fields = {"retainVolumes": "Always", "excludedStorageClasses": ["local"]}
-    unasked = render_default_environment(chart, excludedStorageClasses=["local"])
-    assert fields.keys().isdisjoint(unasked["spec"])
-    assert fields.items() <= render_default_environment(chart, **fields)["spec"].items()
+@pytest.mark.parametrize("field", ["retainVolumes", "recordDeletions"])
+@pytest.mark.parametrize(
+    ("history", "keep_deleted", "given", "expected"),
+    [
+        (True, "168h", None, "Always"),
+        (True, "10s", "", "Always"),
+        (True, "168h", "OnApproval", None),
+        (False, "168h", None, None),
+        (True, "0s", None, None),
+        (True, "0h0m", None, None),
+        (False, "168h", "Always", "Always"),
+    ],
+)
+def test_unset_means_always_unless_nothing_can_be_kept(
+    chart, field, history, keep_deleted, given, expected
+):
+    default = {"keepDeleted": keep_deleted} | ({} if given is None else {field: given})
+    values = {**NAMED, "history": {"enabled": history}, "default": default}
+    assert chart.find("ProtectedEnvironment", "default", values)["spec"].get(field) == expected
 
 
-def test_record_deletions_is_rendered_only_if_it_is_always(chart: Chart) -> None:
-    unasked = render_default_environment(chart, retainVolumes="Always")
-    assert "recordDeletions" not in unasked["spec"]
-    asked = render_default_environment(chart, recordDeletions="Always")
-    assert parse_environment(asked).records_every_deletion
+def test_excluded_storage_classes_are_rendered_only_with_always(chart: Chart) -> None:
+    excluded = {"excludedStorageClasses": ["local"]}
+    assert excluded.items() <= render_default_environment(chart, **excluded)["spec"].items()
+    unasked = render_default_environment(chart, retainVolumes="OnApproval", **excluded)
+    assert excluded.keys().isdisjoint(unasked["spec"])
 
 
 def test_default_environment_protects_everything_unless_set_to_protect_only_data(

@@ -72,6 +72,7 @@ def test_upgrade_notes_warn_that_a_rebuilt_image_needs_a_new_tag(
     )
     notes = yaml.safe_load(shown.stdout)["notes"]
     assert "Check that protection works after this upgrade" in notes
+    assert "--set default.recordDeletions=OnApproval" in notes
     assert ("If you rebuilt that image, give it a new tag" in notes) is told
     assert (f"Its pods run {IMAGE}:{VERSION}." in notes) is told
 
@@ -151,16 +152,17 @@ def test_the_notes_say_that_secrets_are_copied_only_if_they_are(
 
 
 def test_notes_say_whether_everybodys_deleted_secrets_are_copied(chart: Chart) -> None:
-    assert "anybody else" not in chart.notes()
-    assert "anybody else" in chart.notes({**NAMED, "default": {"recordDeletions": "Always"}})
+    assert "anybody else" in chart.notes()
+    on_approval = {**NAMED, "default": {"recordDeletions": "OnApproval"}}
+    assert "anybody else" not in chart.notes(on_approval)
 
 
 @pytest.mark.parametrize(
     ("default", "is_warned"),
     [
         ({}, False),
-        ({"recordDeletions": "Always"}, True),
-        ({"recordDeletions": "Always", "retainVolumes": "Always"}, False),
+        ({"retainVolumes": "OnApproval"}, True),
+        ({"recordDeletions": "OnApproval", "retainVolumes": "OnApproval"}, False),
     ],
 )
 def test_notes_warn_if_deletions_are_recorded_but_disks_are_not_retained(

@@ -208,6 +208,7 @@ def test_operator_cluster_role_has_only_the_expected_write_permissions(chart: Ch
         # The admission policy countersign-kept restricts which fields of a volume the operator may
         # change.
         ("", "persistentvolumes", "patch", ""),
+        ("", "persistentvolumes/status", "patch", ""),
         ("apiextensions.k8s.io", "customresourcedefinitions", "create", ""),
         *(
             ("apiextensions.k8s.io", "customresourcedefinitions", "update", f"{kind}.{GROUP}")

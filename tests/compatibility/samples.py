@@ -22,6 +22,7 @@ from tests.controlplane.chart import NAMESPACE
 from tests.controlplane.cluster import Cluster
 from tests.controlplane.objects import DEFAULT, build_crd, deployment, manifest, pod
 from tests.e2e import _life, _versions, _write_access
+from tests.e2e._disks import wait_until_marked
 from tests.e2e._recording import (
     find_webhook_entry,
     wait_for_evidence,
@@ -51,7 +52,7 @@ def store_deletion_by_a_person(plugin: _versions.Plugin) -> None:
         always = "--retain-volumes Always --record-deletions Always"
         plugin.succeed("alice", f"protect {name} --required 1 {always} --yes")
         wait_until_recording(cluster, name)
-        _wait_until_retained(cluster, name)
+        wait_until_marked(cluster, name)
     cluster.delete_namespace("admin", PRUNED).passed()
     cluster.api.wait_gone(path("namespaces", PRUNED), timeout=120)
     waiting.until(
@@ -60,14 +61,6 @@ def store_deletion_by_a_person(plugin: _versions.Plugin) -> None:
             for record in _list(cluster, "ConfigMap", NAMESPACE)
         ),
         "the released volume was to get its record",
-    )
-
-
-def _wait_until_retained(cluster: Cluster, volume: str) -> None:
-    url = path("persistentvolumes", volume)
-    waiting.until(
-        lambda: cluster.api.get(url)["spec"]["persistentVolumeReclaimPolicy"] == "Retain",
-        f"the volume {volume} was to be retained",
     )
 
 

@@ -25,6 +25,10 @@ PROCESSES: tuple[Process, ...] = ("operator", "webhook")
 IN_FORCE_WITHIN = 60.0
 # The suites open hundreds of change requests as the same few agents.
 ROOMY: Mapping[str, Any] = {"maxOpenRequests": 1000}
+# Most tests turn `Always` on for an environment of their own, and expect it to be off elsewhere.
+ON_APPROVAL: Mapping[str, Any] = {
+    "default": {"recordDeletions": "OnApproval", "retainVolumes": "OnApproval"}
+}
 
 
 def merge_values(base: Mapping[str, Any], over: Mapping[str, Any]) -> dict[str, Any]:

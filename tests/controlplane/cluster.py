@@ -392,9 +392,10 @@ class Cluster(RunningCluster):
             return "it has no pod"
         return ""
 
-    def list_admission_objects(self) -> set[str]:
+    def list_admission_objects(self, *, with_hold: bool = False) -> set[str]:
         """Returns our objects in admissionregistration.k8s.io, as `collection/name`.
 
+        The hold counts only `with_hold`, because it outlives an uninstallation.
         Before Kubernetes 1.36, some of these collections are not served.
         """
         served = [
@@ -407,7 +408,8 @@ class Cluster(RunningCluster):
             for kind in served
             for each in self.api.list(path(kind))
         }
-        return {name for name in names if "/countersign" in name}
+        ours = {name for name in names if "/countersign" in name}
+        return {name for name in ours if with_hold or "volume-hold" not in name}
 
 
 def _wait_for_newest_match(

@@ -61,7 +61,7 @@ class RunningCluster:
         *,
         progress: Progress | None = None,
         layout: Layout | None = None,
-        values: Mapping[str, Any] | None = None,
+        values: Mapping[str, Any] = chart.ON_APPROVAL,
     ) -> Self:
         """Starts the cluster, or attaches to the one that is running.
 
@@ -195,7 +195,7 @@ class RunningCluster:
 
     def reset_values(self) -> None:
         """Reverts the values that `reconfigure` set."""
-        self._upgrade(self._backend.base_values)
+        self._upgrade(chart.merge_values(self._backend.base_values, chart.ON_APPROVAL))
 
     def _upgrade(self, values: Mapping[str, Any]) -> None:
         self._backend.upgrade(self.api, values)

@@ -24,7 +24,7 @@ from tests.controlplane.errors import HarnessError
 from tests.controlplane.paths import ROOT, Layout
 from tests.controlplane.progress import Progress
 from tests.demo.stage import DemoScreen, UnexpectedResultError
-from tests.demo.story import INTRODUCTION, README_VALUES, Story
+from tests.demo.story import INTRODUCTION, Story
 
 _NEXT = """
   make demo PLAIN=1   the same with kubectl and ssh-keygen alone
@@ -117,7 +117,7 @@ def start_demo_cluster(stage: DemoScreen, layout: Layout) -> Iterator[Cluster]:
             f"Starting a {kind} cluster for it in {_shorten_path(layout.state)} (the first time downloads or compiles it)"
         )
         try:
-            cluster = Cluster.up(progress=Progress(stage.out), layout=layout, values=README_VALUES)
+            cluster = Cluster.up(progress=Progress(stage.out), layout=layout, values={})
             try:
                 yield cluster
             finally:

@@ -22,7 +22,6 @@ NAMESPACE = "payments"
 MANIFEST = Path(__file__).with_name("payments.yaml")
 KIND = "changerequests.kube-countersign.dev"
 CLAIMS = 3
-README_VALUES = {"default": {"recordDeletions": "Always", "retainVolumes": "Always"}}
 _YES = (("[y/N] ", "y"),)
 
 INTRODUCTION = f"""\

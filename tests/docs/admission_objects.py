@@ -106,6 +106,10 @@ _POLICIES = {
             "Always",
             "Protects retained PersistentVolumes, and limits what the operator may change in a volume.",
         ),
+        "volume-hold": (
+            "Always, and after an uninstallation",
+            "Keeps a volume of `retainVolumes: Always` from being released until it is on `Retain`. This is the [hold](../reference/retained-volumes.md#the-hold).",
+        ),
         "leaving": (
             "Where it can apply",
             "Only warns: when a namespace leaves an environment, when too few reviewers would remain, or when a volume's `Retain` is [temporary](../reference/retained-volumes.md#keep-a-disk-permanently).",

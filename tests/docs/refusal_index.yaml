@@ -201,7 +201,9 @@ Another webhook removes labels or annotations:
 - Nobody can approve this deletion, because a mutating webhook or policy
 Retained volumes:
 - Countersign retains this PersistentVolume
+- Countersign holds this PersistentVolume
 - Countersign's operator may change only the reclaim policy
+- Countersign's operator may write the status of a PersistentVolume
 Invalid custom resources:
 - "There must be one more than required, because nobody may approve their own request"
 - Only a human may use break-glass

@@ -21,12 +21,11 @@ from countersign.decision.config_validation import (
     validate_reviewer,
 )
 from tests.controlplane.paths import ROOT
-from tests.docs.pages import load_all_pages, load_example_file, load_page
+from tests.docs.pages import load_example_file, load_page
 from tests.support.authenticator import SoftwareAuthenticator
 from tests.support.objects import NOW, build_snapshot, build_user_info, get_software_key
 
 WRITING = ("kubectl countersign add ", "kubectl countersign protect ")
-INSTALLING = ("helm install ", "helm upgrade --install ", "helm template ")
 # For each kind: its parser, and the webhook's validation function.
 SETTINGS = {
     "AgentIdentity": (
@@ -129,45 +128,6 @@ def test_files_of_the_example_team_are_what_their_commands_print(
         expected = load_example_file("team/agents/namespace.yaml") + expected
     printed = list(yaml.safe_load_all(capsys.readouterr().out))
     assert printed == expected
-
-
-def collect_installations() -> dict[str, dict[str, Any]]:
-    """Returns the Helm values under `default` of each documented installation, by its place."""
-    found = {}
-    manifests = []
-    for page in (*load_all_pages(), load_page("charts/countersign/README.md")):
-        for block in page.blocks("sh"):
-            for command in block.text.replace("\\\n", " ").splitlines():
-                if command.startswith(INSTALLING) and "docs/examples/roster" not in command:
-                    values = dict(re.findall(r"--set default\.(\w+)=(\w+)", command))
-                    found[f"{page.name}:{block.line}"] = values
-        for block in page.blocks("yaml"):
-            place = f"{page.name}:{block.line}"
-            manifests += [(place, manifest) for manifest in yaml.safe_load_all(block.text)]
-    for file in (ROOT / "docs/examples").glob("*.yaml"):
-        manifests += [(file.name, manifest) for manifest in load_example_file(file.name)]
-    for place, manifest in manifests:
-        match manifest:
-            case {"kind": "HelmRelease", "spec": spec}:
-                found[place] = spec["values"].get("default", {})
-            case {"kind": "Application", "spec": spec}:
-                found[place] = spec["source"]["helm"]["valuesObject"].get("default", {})
-    return found
-
-
-def test_every_documented_installation_lets_undo_restore_any_deletion() -> None:
-    installations = collect_installations()
-    assert {place.partition(":")[0] for place in installations} >= {
-        "README.md",
-        "docs/installation/flux-or-argo-cd.md",
-        "flux.yaml",
-    }
-    incomplete = [
-        place
-        for place, values in installations.items()
-        if (values.get("recordDeletions"), values.get("retainVolumes")) != ("Always", "Always")
-    ]
-    assert incomplete == []
 
 
 def assert_accepted(documents: list[dict[str, Any]]) -> None:

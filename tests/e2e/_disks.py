@@ -7,6 +7,17 @@ from tests.controlplane.objects import claim, unique_name, volume
 KEPT = f"{OURS}/kept"
 
 
+def is_marked(volume):
+    return KEPT in volume["metadata"].get("labels", {})
+
+
+def wait_until_marked(cluster, name):
+    url = path("persistentvolumes", name)
+    waiting.until(
+        lambda: is_marked(cluster.api.get(url)), f"the volume {name} was to be marked", timeout=60
+    )
+
+
 class Disk:
     """A folder with data, its volume, and the PVC `data` that `creator` makes for it."""
 
@@ -27,7 +38,7 @@ class Disk:
         cluster.api.create(path("persistentvolumes"), body)
         # Otherwise Kubernetes checks only every 15 seconds.
         cluster.api.patch(self.claim, {"metadata": {"annotations": {"bind": "now"}}})
-        self.wait_for("Bound", "always")
+        self.wait_for("Bound", "always", "Delete")
 
     def read(self):
         """Returns the phase, the value of our label, and the reclaim policy."""
@@ -35,10 +46,10 @@ class Disk:
         label = found["metadata"].get("labels", {}).get(KEPT)
         return found["status"]["phase"], label, found["spec"]["persistentVolumeReclaimPolicy"]
 
-    def wait_for(self, phase, label):
+    def wait_for(self, phase, label, policy="Retain"):
         waiting.until(
-            lambda: self.read() == (phase, label, "Retain"),
-            f"the volume was to be {phase}, with the label {label}",
+            lambda: self.read() == (phase, label, policy),
+            f"the volume was to be {phase}, with the label {label} and the policy {policy}",
             timeout=60,
         )
 

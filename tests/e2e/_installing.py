@@ -18,6 +18,7 @@ from tests.e2e._applications import (
     get_resource,
     is_cluster_scoped,
 )
+from tests.e2e._disks import is_marked
 from tests.e2e._recording import find_webhook_entry, recording_by_default, wait_until_recording
 from tests.e2e._undo_facts import erase_entries, list_unready, read_objects, wait_until_recorded
 
@@ -61,7 +62,7 @@ def recording_environment(cluster):
 
 @contextmanager
 def default_values(cluster):
-    """Inside `recording_environment`, the environment `default` is as the chart creates it."""
+    """Inside `recording_environment`, the environment `default` records only approved deletions."""
     cluster.api.patch(DEFAULT, {"spec": {"recordDeletions": None}})
     wait_until_recording(cluster, "default", is_recording=False)
     try:
@@ -149,15 +150,15 @@ def _move_records(cluster, application):
 
 
 def wait_until_running(api, application, urls):
-    """Waits until the objects exist, the workloads are ready, and the disks have their policy."""
-    policy = "Delete" if "default values" in application.story else "Retain"
+    """Waits until the objects exist, the workloads are ready, and the disks are retained."""
+    must_be_marked = "default values" not in application.story
 
     def find_obstacle():
         live = read_objects(api, urls)
         waited_for = [*(set(urls) - live.keys()), *list_unready(live)]
         for url, document in live.items():
             is_claim = get_resource(url) == "persistentvolumeclaims"
-            if is_claim and _read_reclaim_policy(api, document) != policy:
+            if is_claim and not _is_disk_ready(api, document, must_be_marked):
                 waited_for.append(url)
         if application.autoscaler in live:
             minimum = live[application.autoscaler]["spec"]["minReplicas"]
@@ -168,11 +169,11 @@ def wait_until_running(api, application, urls):
     waiting.until_no_obstacle(find_obstacle, "the application was to run", timeout=90, pause=0.5)
 
 
-def _read_reclaim_policy(api, claim):
+def _is_disk_ready(api, claim, must_be_marked):
     if claim["status"].get("phase") != "Bound":
-        return ""
+        return False
     disk = api.get(path("persistentvolumes", claim["spec"]["volumeName"]))
-    return disk["spec"]["persistentVolumeReclaimPolicy"]
+    return is_marked(disk) == must_be_marked
 
 
 @contextmanager

@@ -97,6 +97,7 @@ def survives_uninstall(thing: str) -> bool:
     """
     return (
         OURS in thing
+        or thing.endswith("/countersign-volume-hold")
         or thing.startswith(
             (
                 "configmaps countersign/delete-",
@@ -129,11 +130,11 @@ def bare_cluster(folder: Path) -> Iterator[Cluster]:
         up.down(layout, QUIET)
 
 
-def install(cluster: Cluster) -> None:
+def install(cluster: Cluster, values: Mapping[str, Any] | None = None) -> None:
     """Installs Countersign as `make up` does: the chart, the processes, Reviewers and
     AgentIdentities. Protection is active when it returns.
     """
-    up.up(cluster.paths, cluster.kind, QUIET)
+    up.up(cluster.paths, cluster.kind, QUIET, values=values)
 
 
 def prepare_processes(cluster: Cluster, values: Mapping[str, Any]) -> None:

@@ -58,7 +58,8 @@ def read_admission_objects(cluster):
     }
     for webhook in chart.get_webhook_entries(cluster.api):
         replacements[webhook["clientConfig"]["caBundle"]] = CA_BUNDLE
-    objects = [cluster.api.get(f"{API}/{name}") for name in cluster.list_admission_objects()]
+    names = cluster.list_admission_objects(with_hold=True)
+    objects = [cluster.api.get(f"{API}/{name}") for name in names]
     for each in objects:
         for validation in each.get("spec", {}).get("validations", ()):
             for real, shown in replacements.items():

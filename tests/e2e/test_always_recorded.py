@@ -1,23 +1,18 @@
 """With `recordDeletions: Always`, `undo` restores objects whoever has deleted them."""
 
-import json
-
 import pytest
 
 from countersign.features.undo.history.entry import parse_history_entry
-from tests.compatibility import released
 from tests.controlplane import waiting
-from tests.controlplane.api import OURS, path
+from tests.controlplane.api import path
 from tests.controlplane.objects import manifest
-from tests.controlplane.paths import ROOT
 from tests.e2e import _versions
+from tests.e2e._disks import wait_until_marked
 from tests.e2e._recording import (
-    find_webhook_entry,
     wait_until_recording,
     webhook_dead,
     webhook_frozen,
 )
-from tests.e2e._store import AS_DISCARD
 from tests.support.person import ShellUser
 
 pytestmark = pytest.mark.local_only(reason="stops and replaces Countersign's processes")
@@ -61,11 +56,7 @@ def wait_for_entries(cluster, namespace, count):
 
 def create_retained_volume(cluster, namespace):
     _versions.create_volume(cluster, namespace, None)
-    url = path("persistentvolumes", namespace)
-    waiting.until(
-        lambda: cluster.api.get(url)["spec"]["persistentVolumeReclaimPolicy"] == "Retain",
-        "the volume was to be retained",
-    )
+    wait_until_marked(cluster, namespace)
 
 
 def test_what_went_with_an_agents_deletion_returns_and_a_dead_token_is_named(cluster, shop, run):
@@ -142,31 +133,3 @@ def test_disk_returns_even_if_the_history_lacks_its_pvc(cluster, shop, run):
     assert "only a part" in run(f"countersign undo {shop} --yes", code=1)
     claim = cluster.api.get(path("persistentvolumeclaims", "data", namespace=shop))
     assert claim["spec"]["volumeName"] == shop
-
-
-@pytest.mark.nightly(reason="replaces the operator")
-def test_version_without_the_setting_ignores_its_entries_and_blocks_nothing(
-    cluster, shop, run, tmp_path
-):
-    release = released.unpack("2fe7840f", tmp_path / "release")
-    run(f"delete secret db -n {shop}")
-    wait_for_entries(cluster, shop, 1)
-    old = _versions.Plugin(cluster, release / "controller", tmp_path)
-    assert json.loads(old.succeed("alice", f"changes -n {shop} -o json"))["changes"] == []
-    said = old.succeed("alice", f"undo -n {shop} --by alice@example.com --since 1h --yes")
-    assert "No recorded change" in said
-    assert "not valid" not in said
-
-    cluster.api.patch(path("protectedenvironments", shop), {"spec": {"recordDeletions": None}})
-    try:
-        _versions.replace_process(cluster, "operator", release)
-        waiting.until(lambda: not find_webhook_entry(cluster), "the entry was to go", timeout=60)
-        for plural in ("secrets", "configmaps"):
-            url = path(plural, namespace="countersign-history")
-            cluster.api.delete(url, AS_DISCARD, labelSelector=f"{OURS}/history=always")
-        cluster.delete_namespace("admin", shop).passed()
-        cluster.api.wait_gone(path("namespaces", shop), timeout=120)
-        assert _versions.list_entries(cluster, shop) == []
-    finally:
-        _versions.replace_process(cluster, "operator", ROOT)
-        _versions.wait_for_crds(cluster, ROOT)

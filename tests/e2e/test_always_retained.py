@@ -13,12 +13,9 @@ from tempfile import TemporaryDirectory
 import pytest
 
 from countersign.api.status import read_condition
-from tests.compatibility import released
 from tests.controlplane import waiting
 from tests.controlplane.api import OURS, path
 from tests.controlplane.objects import DEFAULT
-from tests.controlplane.paths import ROOT
-from tests.e2e import _versions
 from tests.e2e._disks import KEPT, Disk
 from tests.support.person import ShellUser
 
@@ -116,13 +113,15 @@ def test_disk_survives_the_pruning_of_its_namespace_and_environment_while_counte
             cluster.stop_webhook()
             cluster.delete_namespace("admin", name).passed()
             cluster.api.wait_gone(path("namespaces", name), timeout=120)
-            disk.wait_for("Released", "always")
-            patched = cluster.kubectl("admin", "patch", "pv", disk.name, "-p", SET_RETAIN)
-            assert "Retain is temporary" in patched.stderr
+            release = {"status": {"phase": "Released"}}
+            cluster.patch("admin", f"{disk.url}/status", release).refused("Countersign holds")
+            assert disk.read() == ("Bound", "always", "Delete")
         finally:
             cluster.start_webhook()
             cluster.start_operator()
     record = disk.wait_for_record("released")
+    patched = cluster.kubectl("admin", "patch", "pv", disk.name, "-p", SET_RETAIN)
+    assert "Retain is temporary" in patched.stderr
     cluster.delete("admin", disk.url).refused("would orphan its disk", f"discard {disk.name}")
     assert f"{name}/data" in run("undo")
     assert "Nothing else returns" in run(f"undo {name} --yes")
@@ -143,54 +142,24 @@ def test_disk_survives_the_pruning_of_its_namespace_and_environment_while_counte
     assert not disk.ledger.exists()
 
 
-@pytest.mark.nightly(reason="replaces the operator twice")
-def test_released_operator_lets_no_such_volume_expire(cluster, disks, run, tmp_path):
-    """Own work and an approval retain the volumes too, and their records expire under it."""
-    release = released.unpack("b1e2c373", tmp_path / "release")  # The last one without this setting
-    with (
-        cluster.api.patch_temporarily(DEFAULT, {"ownWork": "24h"}),
-        retaining_namespace(cluster, run) as name,
-        retaining_namespace(cluster, run) as other,
-    ):
-        gone = Disk(cluster, disks, name)
-        bound = Disk(cluster, disks, other, creator="kiro")
-        request = cluster.delete("kiro", gone.claim).held()
-        cluster.approve(request)
-        cluster.wait_for(request, "Approved")
-        cluster.delete("kiro", gone.claim).passed()
-        gone.wait_for("Released", "always")
-        records = [
-            path("configmaps", request, namespace="countersign"),
-            bound.wait_for_record("own-work"),
-        ]
-        cluster.wait_for(request, "Executed")
-    # After `unretain`, the operator would otherwise retain kiro's volume again, as own work.
-    with cluster.api.patch_temporarily(DEFAULT, {"ownWork": None}):
+def test_unretain_sets_a_held_volume_to_retain(cluster, disks, run):
+    with retaining_namespace(cluster, run) as name:
+        held = Disk(cluster, disks, name)
+        cluster.stop_operator()
         try:
-            _versions.replace_process(cluster, "operator", release)
-            for record in records:
-                expire_record(cluster, record)
-                cluster.api.wait_gone(record, timeout=60)
-            assert gone.read() == ("Released", "always", "Retain")
-            assert bound.read() == ("Bound", "always", "Retain")
+            cluster.delete("admin", held.claim).passed()
+            cluster.api.wait_gone(held.claim)
             run("unretain --yes")
-            assert gone.read() == ("Released", "always", "Retain")
-            assert bound.read() == ("Bound", None, "Delete")
+            held.wait_for("Released", "always")
         finally:
-            _versions.replace_process(cluster, "operator", ROOT)
-            _versions.wait_for_crds(cluster, ROOT)
-    gone.wait_for_record("released")
-    run(f"discard {gone.name} --yes")
-
-
-def expire_record(cluster, url):
-    written = json.loads(cluster.api.get(url)["data"]["record"])
-    expired = json.dumps({**written, "until": "2020-01-01T00:00:00Z"})
-    cluster.api.patch(url, {"data": {"record": expired}})
+            cluster.start_operator()
+    assert held.ledger.exists()
+    cluster.api.patch(held.url, {"metadata": {"labels": {KEPT: None}, "annotations": {KEPT: None}}})
+    cluster.delete("admin", held.url).passed()
 
 
 @pytest.mark.nightly
-def test_disk_is_deleted_after_keep_deleted_unless_a_person_follows_the_warning(
+def test_disk_is_deleted_after_keep_deleted_unless_a_person_sets_retain(
     cluster, disks, run, tmp_path
 ):
     admin = ShellUser.at(cluster.paths, "admin", tmp_path)
@@ -216,8 +185,7 @@ def test_disk_is_deleted_after_keep_deleted_unless_a_person_follows_the_warning(
             "the operator was to see keepDeleted",
         )
         bound = Disk(cluster, disks, name)
-        follow_warning(bound)
-        bound.wait_for("Bound", "always")
+        assert cluster.kubectl("admin", "patch", "pv", bound.name, "-p", SET_RETAIN).stderr == ""
         cluster.delete("admin", bound.claim).passed()
         bound.wait_for_record("released")
 
@@ -268,6 +236,7 @@ def test_original_disk_replaces_the_empty_one_that_a_tool_has_made(cluster, disk
         assert "--replace" in run(f"undo {original.name} --yes", code=1)
         run(f"undo {original.name} --replace --yes")
         assert cluster.api.get(original.claim)["spec"]["volumeName"] == original.name
-        newest.wait_for_record("released")
+        waiting.until(lambda: newest.read()[0] == "Released", "the newer volume was to be released")
         run(f"discard {name} --yes")
-        assert [each.ledger.exists() for each in (original, empty, newest)] == [True, False, False]
+        assert [each.ledger.exists() for each in (original, empty, newest)] == [True, False, True]
+        cluster.delete("admin", newest.url).passed()

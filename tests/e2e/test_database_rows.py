@@ -11,9 +11,11 @@ from pathlib import Path
 import pytest
 
 from tests.controlplane import docker, waiting
-from tests.controlplane.api import OURS, path
+from tests.controlplane.api import path
 from tests.controlplane.objects import unique_name
-from tests.e2e._recording import find_webhook_entry, wait_until_recording
+from tests.e2e._defaults import chart_defaults
+from tests.e2e._disks import wait_until_marked
+from tests.e2e._recording import wait_until_recording
 from tests.support.person import ShellUser
 
 pytestmark = pytest.mark.kind_only(reason="runs PostgreSQL in a pod")
@@ -22,7 +24,6 @@ NIGHTLY = pytest.mark.nightly(reason="starts PostgreSQL at least twice")
 CHART = Path(__file__).parent / "charts" / "postgres"
 ROWS = 1000
 PATIENCE = 180
-RETAINED = f"{OURS}/kept"
 
 
 class Database:
@@ -77,8 +78,7 @@ class Database:
         return self.kubectl("get pvc data -o jsonpath={.spec.volumeName}")
 
     def wait_until_retained(self):
-        policy = "jsonpath={.spec.persistentVolumeReclaimPolicy}=Retain"
-        self.wait_for(f"pv/{self.find_volume()}", policy)
+        wait_until_marked(self.cluster, self.find_volume())
 
     def wait_until_restorable(self):
         self.wait_for("pvc/data", "delete")
@@ -140,47 +140,25 @@ def always_retained(database):
 
 
 @pytest.fixture
-def with_readme_values(cluster, empty):
-    """The namespace, while Countersign has the README's two Helm values."""
+def with_defaults(cluster, empty):
+    """The namespace, while Countersign has the chart's default values."""
     name = empty.namespace
-    before = read_volume_settings(cluster)
-    try:
-        cluster.reconfigure(default={"recordDeletions": "Always", "retainVolumes": "Always"})
+    before = list_volumes(cluster)
+    with chart_defaults(cluster):
         wait_until_recording(cluster, name)
         yield empty
-    finally:
-        cluster.reset_values()
-    waiting.until(lambda: find_webhook_entry(cluster) is None, "the recording was to end")
-    # Otherwise every bound volume of the cluster would stay retained for seven days.
-    for volume, (_, is_retained) in read_volume_settings(cluster).items():
-        policy, was_retained = before.get(volume, ("Delete", False))
-        if is_retained and not was_retained:
-            metadata = {"labels": {RETAINED: None}, "annotations": {RETAINED: None}}
-            url = path("persistentvolumes", volume)
-            cluster.api.patch(url, {"metadata": metadata})
-            cluster.api.patch(url, {"spec": {"persistentVolumeReclaimPolicy": policy}})
     empty.run(f"kubectl countersign discard {name} --yes")
     empty.run(f"kubectl delete namespace {name}")
-    waiting.until(
-        lambda: read_volume_settings(cluster).items() <= before.items(),
-        "the cluster's volumes were to be as before",
-        timeout=PATIENCE,
-    )
+    waiting.until(lambda: list_volumes(cluster) <= before, "the disk was to go", timeout=PATIENCE)
 
 
-def read_volume_settings(cluster):
-    """For each volume, its reclaim policy, and whether Countersign retains it."""
-    settings = {}
-    for volume in cluster.api.list(path("persistentvolumes")):
-        metadata = volume["metadata"]
-        is_retained = RETAINED in metadata.get("labels", {})
-        settings[metadata["name"]] = (volume["spec"]["persistentVolumeReclaimPolicy"], is_retained)
-    return settings
+def list_volumes(cluster):
+    return {volume["metadata"]["name"] for volume in cluster.api.list(path("persistentvolumes"))}
 
 
 @pytest.mark.main_job
-def test_one_undo_gives_the_rows_back_after_a_person_has_deleted_the_namespace(with_readme_values):
-    database = with_readme_values
+def test_one_undo_gives_the_rows_back_after_a_person_has_deleted_the_namespace(with_defaults):
+    database = with_defaults
     database.install()
     database.write_rows(ROWS)
     database.wait_until_retained()

@@ -45,8 +45,7 @@ class GitOpsInstallation:
 
     def manifests(self, **default):
         """Returns everything that the chart renders, CRDs first, as a GitOps tool sees it."""
-        as_documented = {"recordDeletions": "Always", "retainVolumes": "Always"}
-        values = chart.merge_values(self.values, {"default": as_documented | default})
+        values = chart.merge_values(self.values, {"default": default})
         text = _life.render_chart(
             self.cluster, values, "--include-crds", "--no-hooks", folder=self.folder
         )

@@ -10,12 +10,19 @@ from tests.controlplane import waiting
 from tests.controlplane.api import OURS, path
 from tests.controlplane.objects import AGENT, CREATED_BY, deployment, manifest
 from tests.demo.reading import parse_change_request_name
+from tests.e2e._defaults import chart_defaults
 from tests.e2e._readme import register_agent_and_protect
 from tests.support.person import ShellUser
 
 pytestmark = pytest.mark.main_job
 
 KIRO = "system:serviceaccount:agents:kiro"
+
+
+@pytest.fixture(scope="module", autouse=True)
+def defaults(cluster):
+    with chart_defaults(cluster):
+        yield
 
 
 def run_kubectl_successfully(cluster, user, *arguments):

@@ -12,6 +12,7 @@ from tests.controlplane import waiting
 from tests.controlplane.api import path
 from tests.controlplane.objects import ADMIN, TEAM, environment, manifest, unique_name
 from tests.e2e import _versions
+from tests.e2e._disks import wait_until_marked
 from tests.e2e._recording import wait_until_recording
 from tests.support.notifications import run_http_server
 from tests.support.person import ShellUser
@@ -119,11 +120,7 @@ def shop(cluster, messages):
         secret = manifest("Secret", "db", data=_versions.OLD)
         cluster.api.create(path("secrets", namespace=name), secret)
         _versions.create_volume(cluster, name, None)
-        volume = path("persistentvolumes", name)
-        waiting.until(
-            lambda: cluster.api.get(volume)["spec"]["persistentVolumeReclaimPolicy"] == "Retain",
-            "the volume was to be retained",
-        )
+        wait_until_marked(cluster, name)
         waiting.until(
             lambda: not cluster.delete_namespace("alice", name, dry_run=True).ok,
             "people were to need approval",

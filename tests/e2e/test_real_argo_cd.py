@@ -30,6 +30,7 @@ from tests.e2e._argo_cd import (
     get_state,
     get_url,
 )
+from tests.e2e._disks import is_marked
 from tests.e2e._recording import wait_until_recording
 from tests.support.person import ShellUser
 
@@ -444,7 +445,8 @@ def wait_for_volume(argo, shop, phase):
     def is_retained():
         found = argo.cluster.api.get(path("persistentvolumes", shop.disk.name))
         policy = found["spec"]["persistentVolumeReclaimPolicy"]
-        return (found["status"]["phase"], policy) == (phase, "Retain")
+        is_kept = is_marked(found) if phase == "Bound" else policy == "Retain"
+        return found["status"]["phase"] == phase and is_kept
 
     argo.wait_until(f"{shop.disk.name} was to be {phase} and retained", is_retained, shop.name)
 

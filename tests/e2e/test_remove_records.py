@@ -10,11 +10,13 @@ import subprocess
 
 import pytest
 
+from countersign.policies.volume_hold import build_volume_hold
 from tests.controlplane import waiting
 from tests.controlplane.api import OURS, path
 from tests.controlplane.objects import manifest, volume
 from tests.controlplane.paths import ROOT
 from tests.e2e import _life
+from tests.policies._hardened import SITE
 
 pytestmark = pytest.mark.local_only(reason="needs a control plane of its own")
 
@@ -157,3 +159,23 @@ def test_only_safe_names_are_deleted_or_printed_as_commands(own, leftovers, shel
     assert leftovers.list_names() == foreign | skipped | {"odd", "free"}
     for url in BYSTANDERS:
         assert "deletionTimestamp" not in own.api.get(url)["metadata"]
+
+
+def test_hold_stays_until_no_volume_depends_on_it(own, leftovers, shell):
+    hold = [path("validatingadmissionpolicies"), path("validatingadmissionpolicybindings")]
+    for url, admission_object in zip(hold, build_volume_hold(SITE), strict=True):
+        leftovers.create(url, admission_object.body)
+    held = volume("held", policy="Delete")
+    held["metadata"]["labels"] = {f"{OURS}/kept": "always"}
+    leftovers.create(path("persistentvolumes"), held)
+
+    assert (
+        "run kubectl countersign unretain" in shell(ROOT / "deploy/remove-records", "--yes").stdout
+    )
+    assert all(own.api.exists(f"{url}/countersign-volume-hold") for url in hold)
+    assert own.api.list(path("persistentvolumes"), labelSelector=f"{OURS}/kept=always")
+
+    retain = {"spec": {"persistentVolumeReclaimPolicy": "Retain"}}
+    own.api.patch(path("persistentvolumes", "held"), retain)
+    shell(ROOT / "deploy/remove-records", "--yes")
+    assert leftovers.list_names() == {"held"}

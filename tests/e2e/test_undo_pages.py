@@ -10,15 +10,17 @@ import pytest
 
 from tests.controlplane import waiting
 from tests.controlplane.api import OURS, path
+from tests.controlplane.chart import ON_APPROVAL
 from tests.controlplane.objects import DEFAULT, build_crd, claim, deployment, manifest, volume
 from tests.docs.pages import load_page
 from tests.docs.samples import COLUMNS, UNDO_PAGES, Sample, SampleChecker, find_answers
 from tests.e2e import _life
+from tests.e2e._disks import wait_until_marked
 from tests.e2e._recording import find_webhook_entry, wait_for_evidence
 from tests.e2e._undoing import wait_for_entries
 from tests.support.person import ShellUser
 
-_README_VALUES = {"recordDeletions": "Always", "retainVolumes": "Always"}
+_CHART_DEFAULTS = {"recordDeletions": "Always", "retainVolumes": "Always"}
 _REDIS = "redis.redis.opstreelabs.in"
 # Only a slow run prints such a line.
 _WAITING = re.compile(r"(?m)^Waiting until .* \.\.\.\n")
@@ -90,13 +92,8 @@ def recreate_a_config_map(cluster):
 def delete_a_pvc(cluster):
     cluster.api.create(path("persistentvolumes"), volume("disk-1", policy="Delete", remote=True))
     create_application(cluster, "billing", claim())
-    url = path("persistentvolumes", "disk-1")
-    waiting.until(
-        lambda: cluster.api.get(url)["spec"]["persistentVolumeReclaimPolicy"] == "Retain",
-        "the volume was to be retained",
-        timeout=60,
-    )
-    uid = cluster.api.get(url)["spec"]["claimRef"]["uid"]
+    wait_until_marked(cluster, "disk-1")
+    uid = cluster.api.get(path("persistentvolumes", "disk-1"))["spec"]["claimRef"]["uid"]
     kubectl(cluster, "alice", "-n billing delete pvc data")
     records = path("configmaps", namespace="countersign")
     waiting.until(
@@ -127,9 +124,9 @@ _INCIDENTS = {
 def test_undo_prints_the_output_shown_in_the_docs(tmp_path):
     with _life.bare_cluster(tmp_path / "cluster") as cluster:
         define_redis_clusters(cluster)
-        _life.install(cluster)
+        _life.install(cluster, ON_APPROVAL)
         # Only now, and without `wait_until_recording`, or `undo` would list the harness's probes.
-        cluster.api.patch(DEFAULT, {"spec": _README_VALUES})
+        cluster.api.patch(DEFAULT, {"spec": _CHART_DEFAULTS})
         waiting.until(lambda: find_webhook_entry(cluster), "deletions were to be recorded")
         wait_for_evidence(cluster)
         for page in map(load_page, UNDO_PAGES):

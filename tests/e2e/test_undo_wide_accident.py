@@ -27,9 +27,7 @@ pytestmark = [
 @pytest.fixture
 def own(tmp_path):
     with _life.bare_cluster(tmp_path / "cluster") as cluster:
-        always = {"recordDeletions": "Always", "retainVolumes": "Always"}
-        default = _life.get_chart_values(cluster).get("default", {}) | always
-        _versions.install(cluster, ROOT, default=default)
+        _versions.install(cluster, ROOT)
         yield cluster
 
 

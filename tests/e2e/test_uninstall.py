@@ -340,7 +340,8 @@ def test_uninstall_leaves_only_countersigns_stored_records(own, before, dead, fl
             # No kubelet has stopped the processes yet. They must not recreate the deleted objects.
             time.sleep(3)
         assert not list_leftovers(own, before)
-        assert own.list_admission_objects() == set()
+        left = own.list_admission_objects(with_hold=True)
+        assert [name.partition("/")[2] for name in left] == ["countersign-volume-hold"] * 2
         assert before.objects <= Inventory.of(own.api).objects, "what was there before is there"
     finally:
         _life.stop_processes(own)

@@ -15,9 +15,12 @@ from tests.controlplane.api import path
 from tests.controlplane.objects import manifest
 from tests.controlplane.paths import ROOT
 from tests.e2e import _life, _versions
+from tests.e2e._disks import Disk
+from tests.e2e._recording import forget_gaps, wait_for_evidence
 from tests.e2e._versions import LEDGER, NEW, OLD, Plugin, store
 
 pytestmark = pytest.mark.local_only(reason="installs a release on a control plane of its own")
+PAGE = "docs/installation/upgrade.md"
 BINDINGS = path("validatingadmissionpolicybindings")
 LISTS_KNOWN_KIND = {
     "protectFrom": "Agents",
@@ -76,10 +79,24 @@ def test_upgrade_and_rollback_keep_everything_that_either_version_stored(
     newer = store(new, "third", disks)
     check_log(new, for_upgrade, newer)
 
+    held = hold_disk(own, disks)
+    [_] = _life.run_documented_commands(own, "alice", PAGE, only="for volume")
     switch_version(own, "helm rollback", release, newer)
+    held.wait_for("Released", "always")
+    assert held.ledger.exists()
     finish(old, for_rollback)
     finish(old, newer)
     check_log(old, for_upgrade, for_rollback, newer)
+
+
+def hold_disk(cluster, disks):
+    """Deletes a PVC while no operator runs, so that only the hold keeps its disk."""
+    disk = Disk(cluster, disks, cluster.namespace("held"))
+    cluster.stop_operator()
+    cluster.delete("admin", disk.claim).passed()
+    cluster.api.wait_gone(disk.claim)
+    assert disk.read() == ("Bound", "always", "Delete")
+    return disk
 
 
 def switch_version(cluster, command, tree, stored):
@@ -87,13 +104,16 @@ def switch_version(cluster, command, tree, stored):
     before = read_specs(cluster)
     bindings = cluster.api.get(BINDINGS)
     assert_denied(cluster, stored)
-    page = "docs/installation/upgrade.md"
-    [_] = _life.run_documented_commands(cluster, "alice", page, only=command)
+    [_] = _life.run_documented_commands(cluster, "alice", PAGE, only=command)
     assert_denied(cluster, stored)
     for process in chart.PROCESSES:
         _versions.replace_process(cluster, process, tree)
         assert_denied(cluster, stored)
     _versions.wait_until_working(cluster, tree)
+    # Unlike a rollout, this test stops the only webhook before it starts the next.
+    if tree == ROOT:
+        wait_for_evidence(cluster)
+    forget_gaps(cluster)
     assert_denied(cluster, stored)
     check_writes_of_bindings(cluster, bindings)
     after = read_specs(cluster)

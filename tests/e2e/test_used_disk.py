@@ -27,7 +27,7 @@ AS_OPERATOR = {
 class OrdinaryDisk(Disk):
     """No environment retains it in advance."""
 
-    def wait_for(self, phase, _label):
+    def wait_for(self, phase, *_):
         waiting.until(lambda: self.read()[0] == phase, f"the volume was to be {phase}", timeout=60)
 
 

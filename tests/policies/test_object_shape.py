@@ -101,7 +101,8 @@ def test_admission_objects_have_our_name_prefix_and_the_cluster_role_as_owner():
     }
     for guard in ALL:
         assert guard.name == "countersign" or guard.name.startswith("countersign-")
-        assert guard.body["metadata"]["ownerReferences"] == [owner], guard.name
+        owners = None if guard.name == "countersign-volume-hold" else [owner]
+        assert guard.body["metadata"].get("ownerReferences") == owners, guard.name
 
 
 def test_every_policy_has_a_binding_that_denies_unless_it_only_reports():

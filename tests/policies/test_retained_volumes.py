@@ -139,6 +139,10 @@ def build_annotated_volume(annotations):
 def test_update_without_a_change_warns_unless_the_saved_policy_is_retain(saved, label):
     advance = AdvanceRetention(saved, timedelta(days=7), "", "payments", "ledger", "u1")
     advance = advance._replace(claim_copy=f'{{"labels":{{"policy":"{label}"}}}}')
+    for permanent in (advance, advance._replace(set_on=None)):
+        volume = build_annotated_volume({LABEL_KEPT: permanent.serialize()})
+        assert get_update_denials(ALICE, volume, volume) == []
+    advance = advance._replace(set_on="uid-of-the-volume")
     approved = RetentionAnnotation("payments", "ledger", "u1", saved, "record", NOW)
     for retention in (advance, approved, replace(approved, creator=KIRO)):
         volume = build_annotated_volume({LABEL_KEPT: retention.serialize()})
@@ -159,3 +163,25 @@ def test_other_updates_of_volumes_get_no_warning():
         assert get_update_denials(ALICE, changed, build_volume()) == []
     for same in (build_volume(kept=False), build_volume(persistentVolumeReclaimPolicy="Delete")):
         assert get_update_denials(ALICE, same, same) == []
+
+
+def get_release_denials(user, policy, **request):
+    old = build_volume(labels={LABEL_KEPT: "always"}, persistentVolumeReclaimPolicy=policy)
+    old["status"] = {"phase": "Bound"}
+    new = old | {"status": {"phase": "Released"}}
+    release = SimulatedRequest(
+        user, "UPDATE", "persistentvolumes/status", object=new, old=old, **request
+    )
+    return collect_denials(ALL, release)
+
+
+@pytest.mark.parametrize("policy", ["Delete", "Recycle", "Retain"])
+def test_marked_volume_is_not_released_before_it_is_on_retain(policy):
+    denials = get_release_denials(BINDER, policy)
+    assert ["Countersign holds" in each for each in denials] == [True] * (policy != "Retain")
+
+
+def test_operator_may_write_the_status_of_a_volume_only_to_try_the_hold():
+    assert "only in a dry run" in " ".join(get_release_denials(OPERATOR, "Retain"))
+    [denial] = get_release_denials(OPERATOR, "Retain", dry_run=True)
+    assert "Countersign holds" in denial

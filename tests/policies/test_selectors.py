@@ -19,6 +19,7 @@ REASONS = {
     (r"countersign-stand-in-(people|everyone)-inside", "protected"): REQUIRED_ON_NAMESPACES,
     (r"people\.history\..*", "protected"): REQUIRED_ON_NAMESPACES,
     (r"people-0\.label\..*", "protected"): "An object without a creator is nobody's own work.",
+    ("countersign-volume-hold", "kept"): "Without the label, nothing calls the disk retained.",
 }
 
 

@@ -16,6 +16,7 @@ from functools import reduce
 from operator import getitem
 from typing import Any
 
+from countersign.api.advance_retention import HOLD_POLICY
 from countersign.api.names import HEARTBEAT_RESPONSE
 from countersign.api.types import ChangeRequest
 from countersign.api.v1alpha1 import parse_change_request
@@ -33,6 +34,7 @@ from countersign.kube.document import JsonObject, parse_json
 from countersign.kube.errors import CannotDecideError
 from tests.support.kinds import KINDS, OURS, VERSIONS, Json, build_api_path, build_type_meta
 from tests.support.objects import NOW
+from tests.support.policy_denials import build_policy_denial
 
 _COLLECTION = re.compile(r"(/api/v1|/apis/[^/]+/[^/]+)(/namespaces/[^/]+)?/([a-z]+)")
 
@@ -46,6 +48,7 @@ class InMemoryCluster:
 
     def __init__(self, now: datetime = NOW) -> None:
         self.now = now
+        self.has_volume_hold = True
         self.objects: dict[str, Json] = {}
         self.events: list[tuple[str, str, Json]] = []
         """Each event is (ADDED, MODIFIED or DELETED; the resource's plural; the object)."""
@@ -368,6 +371,10 @@ class MemoryApi:
         timeout: float = 10,
     ) -> JsonObject:
         self._record_call("PATCH", path, timeout)
+        if path.endswith("/status?dryRun=All"):
+            if self.world.has_volume_hold:
+                raise build_policy_denial(HOLD_POLICY)
+            return _copy(self._get_stored_object(path.removesuffix("/status?dryRun=All")))
         where = path.removesuffix("/status")
         document = _copy(self._get_stored_object(where))
         if content_type == "application/json-patch+json":

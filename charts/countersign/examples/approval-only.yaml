@@ -1,6 +1,6 @@
 # For teams that want approvals without undo. Nothing is own work, no object is copied, and no volume is changed.
-# Install with `--values charts/countersign/examples/approval-only.yaml` instead of the two `Always` values.
-# If you have installed with those, remove them too. Volumes that are already retained stay so for their old time.
+# Install with `--values charts/countersign/examples/approval-only.yaml`.
+# If you have set the two `Always` values, remove them. Volumes that are already retained stay so for their old time.
 #
 # What you give up:
 # - Agents still delete ConfigMaps and other unprotected kinds without approval, and these are now permanently lost.

@@ -310,3 +310,10 @@ spec:
     matchLabels:
       {{- include "countersign.selector" .process | nindent 6 }}
 {{- end }}
+
+{{- /* What default.recordDeletions and default.retainVolumes mean if they are unset. */}}
+{{- define "countersign.undoDefault" -}}
+{{- $historyOff := eq (toString (.Values.history).enabled) "false" -}}
+{{- $keepsNothing := regexMatch "^(0+[dhms])+$" (toString .Values.default.keepDeleted) -}}
+{{- or $historyOff $keepsNothing | ternary "OnApproval" "Always" -}}
+{{- end -}}

@@ -3,6 +3,8 @@
 {{- $exclude := .Values.default.exclude | default list }}
 {{- $selector := .Values.default.selector | default dict }}
 {{- $resources := .Values.default.resources | default list }}
+{{- $retainVolumes := .Values.default.retainVolumes | default (include "countersign.undoDefault" .) }}
+{{- $recordDeletions := .Values.default.recordDeletions | default (include "countersign.undoDefault" .) }}
 {{- $presets := .Files.Get "files/presets.yaml" | fromYaml }}
 {{- $known := list }}
 {{- range .Values.default.presets }}
@@ -41,14 +43,14 @@ spec:
   keepDeleted: {{ . | quote }}
   {{- end }}
   {{- end }}
-  {{- if eq (.retainVolumes | default "") "Always" }}
+  {{- if eq $retainVolumes "Always" }}
   retainVolumes: Always
   {{- with .excludedStorageClasses }}
   excludedStorageClasses:
     {{- toYaml . | nindent 4 }}
   {{- end }}
   {{- end }}
-  {{- if eq (.recordDeletions | default "") "Always" }}
+  {{- if eq $recordDeletions "Always" }}
   recordDeletions: Always
   {{- end }}
   mode: {{ .mode }}
@@ -88,14 +90,14 @@ spec:
   keepDeleted: {{ . | quote }}
   {{- end }}
   {{- end }}
-  {{- if eq (.retainVolumes | default "") "Always" }}
+  {{- if eq $retainVolumes "Always" }}
   retainVolumes: Always
   {{- with .excludedStorageClasses }}
   excludedStorageClasses:
     {{- toYaml . | nindent 4 }}
   {{- end }}
   {{- end }}
-  {{- if eq (.recordDeletions | default "") "Always" }}
+  {{- if eq $recordDeletions "Always" }}
   recordDeletions: Always
   {{- end }}
   {{- if .peopleConfirm }}

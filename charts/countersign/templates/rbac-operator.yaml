@@ -72,6 +72,7 @@ rules:
   - countersign-leaving
   - countersign-records
   - countersign-suspended
+  - countersign-volume-hold
   verbs: [patch, delete]
 # The hardened profile's policies. The operator deletes them in the standard profile.
 - apiGroups: [admissionregistration.k8s.io]
@@ -181,6 +182,8 @@ rules:
 - apiGroups: [""]
   resources: [persistentvolumes]
   verbs: [list, watch, patch]
+# To try the policy countersign-volume-hold. The policy countersign-kept allows only dry runs.
+- {apiGroups: [""], resources: [persistentvolumes/status], verbs: [patch]}
 # --- PVCs and workloads, to see what owns them.
 - {apiGroups: [""], resources: [persistentvolumeclaims, services], verbs: [watch]}
 - {apiGroups: [apps], resources: [daemonsets, deployments, statefulsets], verbs: [watch]}

@@ -1,7 +1,8 @@
 """The annotation on a volume that is retained in advance, by `retainVolumes: Always`.
 
-"In advance" means that the operator sets the volume's reclaim policy to Retain while its PVC still
-exists, without waiting for an approved deletion.
+"In advance" means that the operator marks the volume while its PVC still exists, without waiting
+for an approved deletion. The volume keeps its own reclaim policy. Once the PVC is gone, the *hold*
+(policies/volume_hold.py) keeps the disk until the operator has set Retain.
 
 This annotation has the same key as the one in api/retained_volumes.py. So a volume has only one
 saved reclaim policy, and the admission policy of every version keeps agents from writing it.
@@ -23,10 +24,8 @@ from countersign.kube.document import (
 from countersign.kube.times import parse_time, render_time
 
 LABEL_VALUE: Final = "always"
-"""The value of the label.
-
-It is not `true`, by which plugins from before `retainVolumes` select the volumes of deletions.
-"""
+"""The value of the label, by which the hold selects volumes."""
+HOLD_POLICY: Final = "countersign-volume-hold"
 
 VOLUMES_RETAINED: Final = "VolumesRetained"
 """A condition type on each environment that has `retainVolumes: Always`."""
@@ -39,7 +38,7 @@ _MAX_PERIOD: Final = timedelta(days=400_000)  # more than the longest duration t
 # a NamedTuple, because importing dataclasses would slow the kubectl plugin by 20 ms
 class AdvanceRetention(NamedTuple):
     policy: str
-    """The reclaim policy that the volume had before."""
+    """The volume's own reclaim policy."""
     period: timedelta
     """The environment's `keepDeleted`."""
     storage_class: str
@@ -63,6 +62,12 @@ class AdvanceRetention(NamedTuple):
     """When the operator saw that no environment asks any more to retain the bound volume."""
     released: datetime | None = None
     """When the operator saw that the PVC is gone."""
+    set_on: str | None = ""
+    """The UID of the volume if the operator has set it to Retain, or else "".
+
+    A copy of the volume has another UID. It is None if the annotation lacks it: a version without
+    the hold has then set Retain in advance.
+    """
 
     @property
     def deadline(self) -> datetime | None:
@@ -83,6 +88,8 @@ class AdvanceRetention(NamedTuple):
             always[f"{subject}Labels"] = parts.pop("labels")
             if parts:
                 always[f"{subject}Copy"] = parts
+        if self.set_on is not None:
+            always["setOn"] = self.set_on
         if self.creator:
             always["creator"] = self.creator
         times = {"notBefore": self.not_before, "ended": self.ended, "released": self.released}
@@ -133,6 +140,7 @@ def _parse_annotation(annotation: JsonObject) -> AdvanceRetention:
         not_before=_parse_optional_time(always, "notBefore"),
         ended=_parse_optional_time(always, "ended"),
         released=_parse_optional_time(always, "released"),
+        set_on=get_string(always, "setOn") if "setOn" in always else None,
     )
     if retention.period > _MAX_PERIOD:
         raise ValueError("the period is longer than any duration in our resources")

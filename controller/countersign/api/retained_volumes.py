@@ -17,7 +17,6 @@ from countersign.api.types import Target
 from countersign.kube.document import (
     JsonObject,
     get_alteration,
-    get_list,
     get_mapping,
     get_name,
     get_string,
@@ -49,6 +48,8 @@ class RetentionAnnotation:
 
     It is stored here so that it is still known after the StatefulSet is deleted.
     """
+    set_on: str = ""
+    """The UID of the volume that the operator has set to Retain, if the annotation says so."""
 
     def serialize(self) -> str:
         claim = {"name": self.claim, "namespace": self.namespace, "uid": self.uid}
@@ -56,6 +57,7 @@ class RetentionAnnotation:
         return render_canonical_json(
             {
                 **made,
+                **({"setOn": self.set_on} if self.set_on else {}),
                 "claim": claim,
                 "policy": self.policy,
                 "record": self.record,
@@ -85,8 +87,6 @@ class Volume:
     """None unless the volume has the annotation of `retainVolumes: Always`."""
     has_advance_label: bool = False
     storage_class: str = ""
-    policy_manager: str = ""
-    """The field manager that set the reclaim policy, if that is not Retain."""
     phase_since: datetime | None = None
     is_altered: bool = False
     """Whether decoding has changed it. Its PVC, phase and policy may then be missing.
@@ -103,14 +103,36 @@ class Volume:
     def original_policy(self) -> str:
         """The reclaim policy that the volume would have without Countersign.
 
-        That is normally the policy that the annotation has saved. But it is Retain if somebody has
-        given the volume to a PVC with another name: they found it on Retain, and may rely on that.
+        That is the policy that the annotation has saved, if the operator has set Retain on this
+        very volume, and for a time. But it is Retain if somebody has given the volume to a PVC with
+        another name: they found it on Retain, and may rely on that.
         """
         if self.saved is None or self.policy != RETAIN:
             return self.policy
         if (self.namespace, self.claim) != (self.saved.namespace, self.saved.claim):
             return RETAIN
-        return self.saved.policy
+        return self.saved.policy if self._has_temporary_retain() else RETAIN
+
+    def _has_temporary_retain(self) -> bool:
+        if self.advance is None:
+            return self.retention is not None and self.retention.set_on in ("", self.uid)
+        if self.advance.set_on is not None:
+            return self.advance.set_on == self.uid
+        # A version without the hold has set it. Somebody may rely on that if the volume was still
+        # in use, or if this is a copy, made after the release.
+        released = self.advance.released
+        return released is not None and (self.created or released) <= released
+
+    @property
+    def has_inherited_retain(self) -> bool:
+        """Whether a version without the hold has set the volume to Retain while it was in use.
+
+        That Retain is permanent. The annotation still has the earlier policy, for `unretain`.
+        """
+        if self.advance is None or self.advance.set_on is not None or self.has_another_pvc:
+            return False
+        is_in_use = self.has_bound_pvc and self.advance.released is None
+        return is_in_use and self.policy == RETAIN and self.advance.policy != RETAIN
 
     @property
     def has_another_pvc(self) -> bool:
@@ -122,7 +144,9 @@ class Volume:
 
     @property
     def is_retained_in_advance(self) -> bool:
-        return self.advance is not None and self.has_advance_label and self.policy == RETAIN
+        """Whether the volume is marked, and either on Retain or, if the hold works, held."""
+        is_marked = self.advance is not None and self.has_advance_label
+        return is_marked and (self.policy == RETAIN or self.has_bound_pvc)
 
     @property
     def creator(self) -> str:
@@ -171,19 +195,9 @@ def parse_volume(document: JsonObject) -> Volume:
         advance=advance,
         has_advance_label=has_advance_label(document),
         storage_class=get_string(spec, "storageClassName"),
-        policy_manager=_find_policy_manager(document),
         phase_since=parse_optional_time(get_string(document, "status", "lastPhaseTransitionTime")),
         is_altered=bool(get_alteration(document)),
     )
-
-
-def _find_policy_manager(volume: JsonObject) -> str:
-    if get_string(volume, "spec", "persistentVolumeReclaimPolicy") == RETAIN:
-        return ""
-    for entry in get_list(volume, "metadata", "managedFields"):
-        if "f:persistentVolumeReclaimPolicy" in get_mapping(entry, "fieldsV1", "f:spec"):
-            return get_string(entry, "manager")
-    return ""
 
 
 def _parse_retention_annotation(annotation: str) -> RetentionAnnotation | None:
@@ -204,4 +218,5 @@ def _parse_retention_annotation(annotation: str) -> RetentionAnnotation | None:
     if not all((namespace, claim, uid, policy, record)):
         return None
     creator = get_string(found, "maker")
-    return RetentionAnnotation(namespace, claim, uid, policy, record, until, creator)
+    set_on = get_string(found, "setOn")
+    return RetentionAnnotation(namespace, claim, uid, policy, record, until, creator, set_on)

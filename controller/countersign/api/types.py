@@ -43,7 +43,7 @@ class Protect(StrEnum):
 
 
 class RetainVolumes(StrEnum):
-    """When the volumes of an environment are set to Retain."""
+    """When the disks of an environment are retained."""
 
     ON_APPROVAL = "OnApproval"
     ALWAYS = "Always"

@@ -152,7 +152,7 @@ class ApiLiveReader(ApiTargetReader):
             if query.volumes_of:
                 unretained = start(
                     self._pvc_risks.find_unretained_volumes(
-                        query.volumes_of, timeout, with_used=query.with_used_volumes
+                        query.volumes_of, timeout, is_approved=query.is_approved
                     )
                 )
             earlier = [

@@ -10,7 +10,7 @@ from typing import Final
 
 from countersign.api.names import LABEL_KEPT
 from countersign.api.protected_kinds import NAMESPACES, PVCS, may_have_operator, must_count_losses
-from countersign.api.retained_volumes import RETAIN
+from countersign.api.retained_volumes import RETAIN, parse_volume
 from countersign.api.types import Target
 from countersign.cache.losses import LossCounter
 from countersign.cache.owners import is_ephemeral_pvc, trim_to_ownership_fields
@@ -50,13 +50,13 @@ class PvcRiskReader:
         return PvcsAtRisk(*(frozenset(map(get_namespaced_name, pvcs)) for pvcs in parts))
 
     async def find_unretained_volumes(
-        self, target: Target, timeout: float, *, with_used: bool
+        self, target: Target, timeout: float, *, is_approved: bool
     ) -> tuple[str, ...]:
         """Some of the volumes that this deletion must wait for; empty once all are retained.
 
         Raises ApiError, MalformedObjectError, CannotDecideError.
         """
-        deleted, used, _ = await self._list_pvcs_at_risk(target, timeout, with_used=with_used)
+        deleted, used, _ = await self._list_pvcs_at_risk(target, timeout, with_used=is_approved)
         pvcs = [*deleted, *used]
         # Several PVCs may name one volume, although only one is bound to it, so pair the name with
         # the PVC's UID.
@@ -69,7 +69,7 @@ class PvcRiskReader:
             )
             bindings |= {(name, pvc_uid) for name, pvc_uid in listed if pvc_uid in unread}
         if len(bindings) > _MAX_PARALLEL_READS:
-            bindings -= await self._list_retained_volumes(timeout)
+            bindings -= await self._list_retained_volumes(timeout, is_approved=is_approved)
         unchecked = sorted(bindings)
         for start in range(0, len(unchecked), _MAX_PARALLEL_READS):
             batch = unchecked[start : start + _MAX_PARALLEL_READS]
@@ -77,14 +77,16 @@ class PvcRiskReader:
             unretained = tuple(
                 name
                 for (name, pvc_uid), volume in zip(batch, volumes, strict=True)
-                if volume and _is_deleted_with_pvc(volume, pvc_uid)
+                if volume and _is_deleted_with_pvc(volume, pvc_uid, is_approved=is_approved)
             )
             if unretained:
                 # Stop reading: one volume that is not yet retained is enough to deny the deletion
                 return unretained
         return ()
 
-    async def _list_retained_volumes(self, timeout: float) -> frozenset[tuple[str, str]]:
+    async def _list_retained_volumes(
+        self, timeout: float, *, is_approved: bool
+    ) -> frozenset[tuple[str, str]]:
         """The volumes that the operator retains, each with the UID of its PVC.
 
         Listing takes fewer requests than reading each volume. Raises ApiError,
@@ -97,7 +99,7 @@ class PvcRiskReader:
             volumes, next_page = parse_list_page(page)
             for volume in volumes:
                 pvc_uid = get_string(volume, "spec", "claimRef", "uid")
-                if not _is_deleted_with_pvc(volume, pvc_uid):
+                if not _is_deleted_with_pvc(volume, pvc_uid, is_approved=is_approved):
                     retained.add((get_name(volume), pvc_uid))
             if not next_page:
                 return frozenset(retained)
@@ -146,11 +148,16 @@ def _get_binding(volume: JsonObject) -> tuple[str, str]:
     return get_name(volume), get_string(volume, "spec", "claimRef", "uid")
 
 
-def _is_deleted_with_pvc(volume: JsonObject, pvc_uid: str) -> bool:
-    """Whether the volume's disk is deleted together with the PVC that has this UID."""
-    is_bound = get_string(volume, "spec", "claimRef", "uid") == pvc_uid
-    policy = get_string(volume, "spec", "persistentVolumeReclaimPolicy")
-    return is_bound and policy not in ("", RETAIN)
+def _is_deleted_with_pvc(document: JsonObject, pvc_uid: str, *, is_approved: bool) -> bool:
+    """Whether the volume's disk is deleted together with the PVC that has this UID.
+
+    An approval needs Retain. For own work, the hold is enough once the operator has saved the
+    creator: it sets Retain instead while the hold's trial fails.
+    """
+    volume = parse_volume(document)
+    if volume.claim_uid != pvc_uid or volume.policy == RETAIN:
+        return False
+    return is_approved or not (volume.is_retained_in_advance and volume.creator)
 
 
 def _format_pvc_name(pvc: JsonObject, target: Target) -> str:

@@ -68,8 +68,8 @@ class LiveReadQuery:
     """Whether to read all change requests. They show whether registration is closed."""
     volumes_of: Target | None = None
     """The target for which to check that its volumes are retained."""
-    with_used_volumes: bool = False
-    """Whether that check includes `PvcsAtRisk.used`, which only an approval retains."""
+    is_approved: bool = False
+    """Whether that check is for an approval, which needs Retain, also for `PvcsAtRisk.used`."""
     recreated: tuple[Target, ...] = ()
     """The targets that may have been recreated after an approved deletion.
 
@@ -92,7 +92,7 @@ class LiveReadQuery:
             with_creators=self.with_creators or other.with_creators,
             all_requests=self.all_requests or other.all_requests,
             volumes_of=self.volumes_of or other.volumes_of,
-            with_used_volumes=self.with_used_volumes or other.with_used_volumes,
+            is_approved=self.is_approved or other.is_approved,
             recreated=tuple(dict.fromkeys((*self.recreated, *other.recreated))),
         )
 
@@ -106,7 +106,7 @@ class LiveReadQuery:
             and (self.with_creators or not other.with_creators)
             and (self.all_requests or not other.all_requests)
             and other.volumes_of in (None, self.volumes_of)
-            and (self.with_used_volumes or not other.with_used_volumes)
+            and (self.is_approved or not other.is_approved)
             and set(other.recreated) <= set(self.recreated)
         )
 

@@ -27,6 +27,7 @@ from countersign.policies.objects import (
     build_named_match_condition,
     build_operation_in_cel,
     build_resource_in_cel,
+    build_subresource_is_cel,
     build_validating_policy,
     build_validation,
     build_variable,
@@ -79,7 +80,8 @@ def build_retained_volume_policies(
     spec = {
         "failurePolicy": "Fail",
         "matchConstraints": build_match_constraints(
-            ResourceRule("", ["persistentvolumes"], ["CREATE", "UPDATE", "DELETE"])
+            ResourceRule("", ["persistentvolumes"], ["CREATE", "UPDATE", "DELETE"]),
+            ResourceRule("", ["persistentvolumes/status"], ["UPDATE"]),
         ),
         "matchConditions": [
             build_named_match_condition("a-kept-volume-or-the-operator", concerned)
@@ -122,6 +124,14 @@ def build_retained_volume_policies(
                 "Countersign's operator may change only the reclaim policy of a PersistentVolume, the UID in its claimRef, and Countersign's own label and annotation. "
                 "A mutating policy or webhook changed more in the same request: remove that policy or webhook.",
             ),
+            build_validation(
+                join_with_or(
+                    build_subresource_is_cel(),
+                    negate(by_operator),
+                    "request.?dryRun.orValue(false)",
+                ),
+                "Countersign's operator may write the status of a PersistentVolume only in a dry run.",
+            ),
         ],
     }
     return build_validating_policy(cluster_config, NAME, spec)
@@ -135,9 +145,12 @@ def build_temporary_retain_warning() -> Json:
     """
     # The annotation's own member, and not a label called `policy` in one of its copies.
     saves_other_policy = quote_string('"policy":"(Delete|Recycle)"[^{}]*[}]$')
+    # Without these members, an advance annotation says that its Retain is permanent.
+    is_temporary = quote_string('"(setOn":"[^"]|released":"|record":")')
     is_futile = join_with_and(
         build_resource_in_cel(["persistentvolumes"]),
         f"{_ANNOTATION.new_value}.matches({saves_other_policy})",
+        f"{_ANNOTATION.new_value}.matches({is_temporary})",
         f"object.spec.persistentVolumeReclaimPolicy == {quote_string(RETAIN)}",
         "object.spec == oldObject.spec",
         *(

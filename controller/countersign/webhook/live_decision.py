@@ -92,7 +92,7 @@ def build_live_query(evaluation: Evaluation) -> LiveReadQuery:
         with_creators=checks_own_work,
         all_requests=_relies_on_open_registration(facts),
         volumes_of=target if evaluation.needs_retention else None,
-        with_used_volumes=evaluation.needs_retention and not evaluation.is_own_work,
+        is_approved=evaluation.needs_retention and not evaluation.is_own_work,
         recreated=_list_target_and_namespace(facts) if checks_own_work else (),
     )
 

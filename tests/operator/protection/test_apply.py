@@ -40,8 +40,9 @@ class TestApplyingAdmissionObjects:
         ]
         assert posted[-1].endswith("/validatingwebhookconfigurations")
         owners = {
-            tree["metadata"]["ownerReferences"][0]["uid"]
+            owner["uid"]
             for tree in world.get_admission_objects().values()
+            for owner in tree["metadata"].get("ownerReferences", [])
         }
         assert owners == {"role"}
 
@@ -110,6 +111,7 @@ class TestApplyingAdmissionObjects:
             "label",
             "leaving",
             "records",
+            "volume-hold",
         )
         assert left == {
             "countersign",
@@ -348,8 +350,9 @@ class TestUninstalling:
         world.api.objects[ROLE]["metadata"]["uid"] = "role-2"
         await world.maintain()
         owners = {
-            tree["metadata"]["ownerReferences"][0]["uid"]
+            owner["uid"]
             for tree in world.get_admission_objects().values()
+            for owner in tree["metadata"].get("ownerReferences", [])
         }
         assert owners == {"role-2"}
 

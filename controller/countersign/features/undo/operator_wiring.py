@@ -21,6 +21,7 @@ from countersign.features.undo.volumes.advance import AdvanceRetentionReconciler
 from countersign.features.undo.volumes.advance_deleted_pvcs import ReleasedVolumeRecorder
 from countersign.features.undo.volumes.advance_report import AdvanceRetentionReporter
 from countersign.features.undo.volumes.copy_cache import CopyCache
+from countersign.features.undo.volumes.hold_trial import HoldTrial
 from countersign.features.undo.volumes.inventory import LossReportReconciler
 from countersign.features.undo.volumes.reconciler import HistoryHooks, RetentionReconciler
 from countersign.features.undo.volumes.store import RetentionStore
@@ -88,6 +89,7 @@ def add_undo_to_operator(
         health.get_write_error,
     )
     copies = CopyCache(context.clock, context.watches, context.woken.set)
+    hold = HoldTrial(context.api, context.clock)
     advance = AdvanceRetentionReconciler(
         context.clock,
         retention_store,
@@ -96,6 +98,7 @@ def add_undo_to_operator(
             context.live, retention_store, copies, pruner.fetch_namespace_history_entries
         ),
         AdvanceRetentionReporter(context.statuses, context.metrics.set_released_volumes),
+        hold,
     )
     retention = RetentionReconciler(
         context.api,
@@ -106,6 +109,7 @@ def add_undo_to_operator(
         history,
         advance=advance,
         copies=copies,
+        hold=hold,
     )
     accidents = HistoryAccidentFinder(
         context.api,

@@ -349,7 +349,8 @@ class AdmissionObjectWriter:
                 self.fetch_owner_cluster_role_uid(),
             )
             if not owner:
-                await self._delete_if_exists(path)
+                if _is_owned_by_countersign(known.guard.body):  # The hold outlives Countersign.
+                    await self._delete_if_exists(path)
                 return
             # If the version is unchanged, the event was stale, and the object was already correct.
             if parse_resource_version(answer) != known.version and not is_own_write:

@@ -48,6 +48,7 @@ from countersign.policies.self_protection.policies import build_self_protection_
 from countersign.policies.shards import split_identities_into_cel_shards
 from countersign.policies.suspension import build_suspension_policies
 from countersign.policies.unprotect_warning import build_lost_protection_warning_policies
+from countersign.policies.volume_hold import build_volume_hold
 from countersign.policies.webhooks.configuration import build_webhook_configuration
 from countersign.rbac.privileged_accounts import BASELINE_PRIVILEGED_ACCOUNTS, PrivilegedAccounts
 
@@ -91,6 +92,7 @@ def build_admission_objects(
             cluster_config, ordered, reviewers, agents=bool(shards)
         ),
         *build_retained_volume_policies(cluster_config, shards),
+        *build_volume_hold(cluster_config),
         *build_destructive_update_policies(cluster_config, shards, ordered, identities),
         *build_controller_account_policies(cluster_config, shards),
         *build_agent_token_policies(cluster_config, identities, ordered, reviewers),

@@ -38,7 +38,7 @@ def _build_restore_patch(desired_object: AdmissionObject) -> list[JsonObject]:
     """
     metadata = {
         "labels": desired_object.body["metadata"]["labels"],
-        "ownerReferences": desired_object.body["metadata"]["ownerReferences"],
+        "ownerReferences": desired_object.body["metadata"].get("ownerReferences", []),
     }
     parts = {
         f"/metadata/{key}": value

@@ -11,7 +11,7 @@ from tests.features.undo.cli._retained import (
     build_manifest,
     run_undo,
 )
-from tests.support.objects import HOUR
+from tests.support.objects import HOUR, NOW
 
 CLAIMS = "persistentvolumeclaims"
 
@@ -39,15 +39,17 @@ class Cluster(FakeRetentionCluster):
         self.retain(volume, hint=name)
         return volume
 
-    def retain(self, volume, hint=""):
+    def retain(self, volume, hint="", set_on=None):
         """The fake operator looks for `hint`, the record's name, anywhere in the annotation."""
         document = self.objects["persistentvolumes", "", volume]
         claim = document["spec"]["claimRef"]
         saved = AdvanceRetention("Delete", HOUR, hint, "shop", claim["name"], claim["uid"])
+        saved = saved._replace(set_on=set_on, released=NOW if hint else None)
         document["metadata"] |= {
             "labels": {LABEL_RETAINED: "always"},
             "annotations": {LABEL_RETAINED: saved.serialize()},
             "resourceVersion": "7",
+            "uid": f"uid-{volume}",
         }
 
     def add_bound_disk(self, name="data-0", **metadata):

@@ -5,7 +5,7 @@ import pytest
 from countersign.cli.cluster.kubectl import KubectlError
 from countersign.features.undo.cli import unretain
 from countersign.features.undo.cli.completion import list_restorable_names
-from countersign.features.undo.cli.doctor import recommend_retaining_volumes
+from countersign.features.undo.cli.doctor import check_inherited_retain, recommend_retaining_volumes
 from countersign.features.undo.cli.listing.restorable import print_restorable_deletions
 from countersign.features.undo.cli.unretain import unretain_bound_volumes
 from countersign.kube.errors import CountersignError
@@ -70,7 +70,7 @@ def test_undo_asks_before_restoring_into_a_namespace_that_was_recreated_before_t
     assert cluster.get_bound_pvcs() == {}
 
 
-def test_existing_pvc_needs_replace_and_its_disk_keeps_its_saved_policy(cluster):
+def test_existing_pvc_needs_replace_and_its_disk_stays_for_good(cluster):
     original = cluster.add_released_disk()
     cluster.namespace("shop", uid="old")
     cluster.add_bound_disk()
@@ -79,7 +79,11 @@ def test_existing_pvc_needs_replace_and_its_disk_keeps_its_saved_policy(cluster)
     cluster.run_controllers()
     assert "uid" in cluster.get_objects_by_name("persistentvolumes")[original]["spec"]["claimRef"]
     assert cluster.undo("shop", yes=True, replace=True, accept_loss=True) == 0
-    assert (cluster.get_bound_pvcs(), cluster.patches) == ({"data-0": original}, {})
+    assert cluster.get_bound_pvcs() == {"data-0": original}
+    assert cluster.patches["new-data-0"] == {
+        "metadata": {"labels": {LABEL_RETAINED: None}, "annotations": {LABEL_RETAINED: None}},
+        "spec": {"persistentVolumeReclaimPolicy": "Retain"},
+    }
 
 
 def test_old_volume_is_free_before_a_controller_can_create_the_replaced_pvc(cluster, monkeypatch):
@@ -162,6 +166,32 @@ def test_unretain_changes_only_volumes_whose_pvcs_stay(cluster):
     }
     patch = {"metadata": metadata, "spec": {"persistentVolumeReclaimPolicy": "Delete"}}
     assert cluster.patches == {"new-live": patch}
+
+
+def test_unretain_keeps_a_persons_retain(cluster):
+    cluster.add_bound_disk("live")
+    cluster.retain("new-live", set_on="")
+    assert unretain_bound_volumes(cluster, cluster.build_interactive_terminal(), yes=True) == 0
+    assert cluster.patches["new-live"]["spec"] == {"persistentVolumeReclaimPolicy": "Retain"}
+
+
+def test_unretain_leaves_the_mark_if_the_pvc_goes_during_the_question(cluster, monkeypatch):
+    cluster.add_bound_disk("live")
+    key = ("persistentvolumeclaims", "shop", "live")
+    monkeypatch.setattr(unretain, "require_confirmation", lambda *_: cluster.objects.pop(key))
+    assert unretain_bound_volumes(cluster, cluster.build_interactive_terminal(), yes=False) == 1
+    assert cluster.patches == {}
+
+
+def test_doctor_names_only_the_retain_that_an_earlier_version_set_on_a_bound_volume(cluster):
+    cluster.add_released_disk()
+    cluster.add_bound_disk("inherited")
+    cluster.add_bound_disk("own")
+    cluster.retain("new-own", set_on="")
+    volumes = list(cluster.get_objects_by_name("persistentvolumes").values())
+    [finding] = check_inherited_retain(volumes)
+    assert "to Retain: new-inherited. " in finding.message
+    assert finding.remedy.endswith("unretain")
 
 
 @pytest.mark.parametrize(

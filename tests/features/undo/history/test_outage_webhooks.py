@@ -15,7 +15,6 @@ from countersign.features.undo.history.webhook_configuration import (
 from countersign.policies.objects import build_client_config
 from countersign.policies.shards import split_identities_into_cel_shards
 from tests.policies._cluster import ALICE, DEFAULT, IDENTITIES, KIRO, SITE
-from tests.policies.test_webhook_split import find_clusterlint_violations
 from tests.support.admission import SimulatedRequest, list_called_webhooks
 from tests.support.objects import build_environment, build_namespace, build_snapshot
 
@@ -92,8 +91,9 @@ def test_failure_policy_fail_denies_agents_writes_also_in_audit_mode():
 
 
 @pytest.mark.parametrize("denies_all_writes", [False, True])
-def test_entry_has_no_secret_path_and_passes_clusterlint(denies_all_writes):
+def test_entry_has_no_secret_path_and_leaves_our_namespace_out(denies_all_writes):
     [entry] = build_entries(DEFAULT, denies_all_writes=denies_all_writes)
     assert entry["failurePolicy"] == "Fail"
     assert entry["clientConfig"] == build_client_config(SITE, READY_PATH + OUTAGE_HINT_PATH)
-    assert find_clusterlint_violations([entry]) == []
+    # DigitalOcean's upgrade check rejects a webhook that fails closed in its own namespace too.
+    assert not is_denied([entry], namespace=SITE.namespace)

@@ -236,7 +236,7 @@ def test_approved_deletion_waits_until_the_history_webhook_is_configured_to_reco
         return [
             each["namespaceSelector"]["matchExpressions"][0]["values"]
             for each in list_webhook_entries()
-            if each["failurePolicy"] == "Fail" and not each["objectSelector"]
+            if each["failurePolicy"] == "Fail" and each["name"].startswith("namespaces.")
         ]
 
     def is_deletion_allowed():

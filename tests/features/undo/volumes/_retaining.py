@@ -8,6 +8,7 @@ import json
 from datetime import timedelta
 from typing import Any
 
+from countersign.kube.document import ALTERED, get_uid
 from countersign.kube.times import render_time
 from tests.support.objects import HOUR, MINUTE
 from tests.support.operator import OperatorHarness
@@ -19,8 +20,9 @@ DAY = 24 * HOUR
 RETENTION_KEY = "kube-countersign.dev/kept"
 CLAIMS = "persistentvolumeclaims"
 RETAINED = ("Retain", True)
+HELD = ("Delete", True)
 FREED = ("Delete", False)
-"""RETAINED and FREED are results of `get_retention_state`."""
+"""RETAINED, HELD and FREED are results of `get_retention_state`."""
 OWN_WORK = {
     "labels": {"kube-countersign.dev/agent": "kiro"},
     "annotations": {"kube-countersign.dev/created-by": KIRO_USER.username},
@@ -135,13 +137,40 @@ def set_labels(world, plural, name, namespace="", **labels):
 def settle(operator, after=timedelta()):
     """Runs enough passes for every write to have had its consequences."""
     reconcile_with_retention(operator, after=after)
+    if release_held_volumes(operator.world):
+        reconcile_with_retention(operator)
     reconcile_with_retention(operator)
 
 
+def release_held_volumes(world):
+    """Releases the volumes that the hold has kept Bound, once they are on Retain. Returns them."""
+    released = []
+    for volume in world.list_objects("persistentvolumes"):
+        if ALTERED in volume["metadata"] or not is_marked(volume) or is_held(volume):
+            continue
+        claim = volume["spec"].get("claimRef", {})
+        pvc = world.get(CLAIMS, claim.get("name", ""), namespace=claim.get("namespace", ""))
+        if volume["status"]["phase"] == "Bound" and get_uid(pvc or {}) != claim.get("uid"):
+            set_volume_phase(world, volume["metadata"]["name"], "Released")
+            released.append(volume)
+    return released
+
+
+def is_marked(volume):
+    return volume["metadata"].get("labels", {}).get(RETENTION_KEY) == "always"
+
+
+def is_held(volume):
+    is_unreleased = volume["status"]["phase"] != "Released"
+    is_on_retain = volume["spec"]["persistentVolumeReclaimPolicy"] == "Retain"
+    return is_marked(volume) and is_unreleased and not is_on_retain
+
+
 def delete_pvc(world, volume):
-    """Deletes the PVC of a volume from `create_bound_pvc`, and marks the volume as Released."""
+    """Deletes the PVC of a volume from `create_bound_pvc`, and releases it unless it is held."""
     world.delete(CLAIMS, volume.removeprefix("pv-"), namespace="payments")
-    set_volume_phase(world, volume, "Released")
+    if not is_held(world.get("persistentvolumes", volume)):
+        set_volume_phase(world, volume, "Released")
 
 
 def get_annotation(world, volume):

@@ -8,7 +8,6 @@ from itertools import permutations
 
 import pytest
 
-from countersign.api.retained_volumes import _parse_retention_annotation
 from countersign.api.status import read_losses_from_status
 from countersign.features.undo.history.entry import DELETE, HistoryEntry, ObjectLocation
 from countersign.kube.api import ApiError
@@ -18,6 +17,7 @@ from tests.features.undo.volumes._retaining import (
     CLAIMS,
     DAY,
     FREED,
+    HELD,
     OWN_WORK,
     RETAINED,
     annotate_retention_record,
@@ -55,9 +55,9 @@ def get_condition(world, environment, kind):
     return next((each for each in conditions.get("conditions", []) if each["type"] == kind), None)
 
 
-def assert_freed_after(operator, volume, period):
+def assert_freed_after(operator, volume, period, state=RETAINED):
     settle(operator, after=period - MINUTE)
-    assert get_retention_state(operator.world, volume) == RETAINED
+    assert get_retention_state(operator.world, volume) == state
     settle(operator, after=2 * MINUTE)
     assert get_retention_state(operator.world, volume) == FREED
 
@@ -77,13 +77,13 @@ def volume(story, operator):
 def test_bound_volume_is_retained_without_a_deadline_and_without_further_writes(
     story, operator, volume
 ):
-    assert get_retention_state(story.world, volume) == RETAINED
+    assert get_retention_state(story.world, volume) == HELD
     assert get_condition(story.world, "prod", "VolumesRetained")["status"] == "True"
     for process in (operator, OperatorHarness(story.world)):
         process.api.calls.clear()
         settle(process, after=400 * DAY)
-        assert process.api.writes() == []
-    assert get_retention_state(story.world, volume) == RETAINED
+        assert [path for _, path in process.api.writes() if "?dryRun" not in path] == []
+    assert get_retention_state(story.world, volume) == HELD
 
 
 def test_nothing_is_written_without_the_setting(story, operator):
@@ -97,7 +97,7 @@ def test_audit_mode_retains_too(story, operator):
     volume = create_bound_pvc(story.world)
     retain_always(story, mode="Audit")
     settle(operator)
-    assert get_retention_state(story.world, volume) == RETAINED
+    assert get_retention_state(story.world, volume) == HELD
 
 
 def test_ephemeral_volumes_and_excluded_classes_are_left_out(story, operator):
@@ -113,8 +113,8 @@ def test_ephemeral_volumes_and_excluded_classes_are_left_out(story, operator):
 @pytest.mark.parametrize(
     ("claim", "namespace", "owner", "state"),
     [
-        ("data-my-db-1", "payments", "Cluster", RETAINED),
-        ("my-data-my-db-12", "payments", "Cluster", RETAINED),
+        ("data-my-db-1", "payments", "Cluster", HELD),
+        ("my-data-my-db-12", "payments", "Cluster", HELD),
         ("data-my-db-1", "other", "Cluster", FREED),
         ("data-my-db-1", "payments", "Pod", FREED),
         ("data-my-db-x", "payments", "Cluster", FREED),
@@ -140,7 +140,7 @@ def test_moving_a_volume_into_an_excluded_class_does_not_end_its_retention(story
     set_spec(story.world, volume, storageClassName="local")
     for _ in range(2):
         settle(operator, after=30 * DAY)
-    assert get_retention_state(story.world, volume) == RETAINED
+    assert get_retention_state(story.world, volume) == HELD
 
 
 def test_huge_labels_do_not_prevent_the_retention(story, operator):
@@ -167,21 +167,18 @@ def test_write_that_races_with_another_does_not_save_a_stale_policy(story, opera
     assert get_retention_state(story.world, volume) == ("Retain", False)
 
 
-def test_tool_that_keeps_resetting_the_policy_is_named_and_not_fought(story, operator, volume):
-    def reset(document):
-        document["spec"]["persistentVolumeReclaimPolicy"] = "Delete"
-        fields = {"f:spec": {"f:persistentVolumeReclaimPolicy": {}}}
-        document["metadata"]["managedFields"] = [{"manager": "terraform", "fieldsV1": fields}]
-
-    policies = []
+def test_mark_that_does_not_last_is_reported_and_not_fought_for(story, operator, volume):
+    is_marked = []
     for pause in (MINUTE, MINUTE, MINUTE, MINUTE, HOUR, MINUTE):
-        story.world.update("persistentvolumes", volume, reset)
+        story.world.update(
+            "persistentvolumes", volume, lambda each: each["metadata"].update(labels={})
+        )
         settle(operator, after=pause)
-        policies.append(get_retention_state(story.world, volume)[0])
-    assert policies == ["Retain", "Retain", "Delete", "Delete", "Retain", "Delete"]
+        is_marked.append(bool(story.world.get("persistentvolumes", volume)["metadata"]["labels"]))
+    assert is_marked == [True, True, False, False, True, False]
     condition = get_condition(story.world, "prod", "VolumesRetained")
     assert condition["status"] == "False"
-    assert "pv-ledger (terraform keeps resetting the reclaim policy)" in condition["message"]
+    assert "pv-ledger (another program keeps removing" in condition["message"]
 
 
 def test_rejected_write_is_reported_and_does_not_stop_other_volumes(story, operator):
@@ -189,7 +186,7 @@ def test_rejected_write_is_reported_and_does_not_stop_other_volumes(story, opera
     operator.api.failing["PATCH", f"/api/v1/persistentvolumes/{locked}"] = ApiError(403, "locked")
     retain_always(story)
     settle(operator)
-    assert get_retention_state(story.world, other) == RETAINED
+    assert get_retention_state(story.world, other) == HELD
     assert (
         "rejected the change: locked"
         in (get_condition(story.world, "prod", "VolumesRetained")["message"])
@@ -340,7 +337,7 @@ def test_policy_returns_only_keep_deleted_after_the_setting_has_ended(
     if is_deleted:
         delete_pvc(story.world, volume)
     settle(operator)
-    assert_freed_after(operator, volume, 7 * DAY)
+    assert_freed_after(operator, volume, 7 * DAY, RETAINED if is_deleted else HELD)
 
 
 def test_shorter_keep_deleted_applies_only_after_the_longer_one_has_passed(story, operator, volume):
@@ -361,7 +358,7 @@ def test_turning_it_on_again_removes_the_deadline(story, operator, volume):
         story.update_spec("protectedenvironments", "prod", retainVolumes=setting)
         settle(operator, after=DAY)
     settle(operator, after=30 * DAY)
-    assert get_retention_state(story.world, volume) == RETAINED
+    assert get_retention_state(story.world, volume) == HELD
 
 
 def test_release_starts_a_new_period_even_if_the_old_one_ended_unseen(story, operator, volume):
@@ -379,16 +376,14 @@ def test_stale_cache_does_not_free_a_volume_that_was_just_released(story, operat
     story.wait(8 * DAY)
     delete_pvc(story.world, volume)
     operator.reconcile_once(operator.retention)
-    assert get_retention_state(story.world, volume) == RETAINED
+    assert get_retention_state(story.world, volume) == HELD
 
 
 # --- other reasons to retain the same volume ---
 
 
 @pytest.mark.parametrize("order", list(permutations(("always", "approval", "own work"))), ids=str)
-def test_overlapping_reasons_share_one_saved_policy_that_earlier_operators_cannot_expire(
-    story, operator, order
-):
+def test_overlapping_reasons_share_one_saved_policy(story, operator, order):
     volume = create_bound_pvc(story.world, **OWN_WORK)
     story.world.create("deployments", "of-somebody-else", namespace="payments", spec={})
     reasons = {
@@ -403,10 +398,9 @@ def test_overlapping_reasons_share_one_saved_policy_that_earlier_operators_canno
         settle(operator, after=pause)
         annotation = get_annotation(story.world, volume)
         assert json.loads(annotation)["policy"] == "Delete"
-        assert _parse_retention_annotation(annotation) is None
     story.world.delete("protectedenvironments", "prod")
     settle(operator)
-    assert_freed_after(operator, volume, 7 * DAY)
+    assert_freed_after(operator, volume, 7 * DAY, HELD)
 
 
 def test_approved_deletion_keeps_its_own_record_and_its_longer_period(story, operator):
@@ -564,7 +558,9 @@ def test_reviewers_read_that_a_disk_stays_only_if_its_own_policy_is_retain(
     else:
         story.update_spec("protectedenvironments", "default", ownWork="24h")
     settle(operator)
-    assert get_retention_state(story.world, volume) == RETAINED
+    assert get_retention_state(story.world, volume) == (
+        HELD if (policy, reason) == ("Delete", "always") else RETAINED
+    )
     assert get_change_request_name(story.delete())
     status = reconcile_with_retention(operator)
     [loss] = read_losses_from_status(status).items
@@ -580,7 +576,7 @@ def test_condition_is_not_true_for_an_environment_that_appeared_during_the_pass(
     operator.watches.deliver_pending_events()
     operator.reconcile_once(operator.retention, snapshot)
     assert get_condition(story.world, "prod", "VolumesRetained")["status"] == "True"
-    assert get_retention_state(story.world, volume) == RETAINED
+    assert get_retention_state(story.world, volume) == HELD
 
 
 @pytest.mark.parametrize("is_released", [False, True])
@@ -601,7 +597,9 @@ def test_patch_from_the_warning_keeps_a_disk_whatever_retained_it(
     if is_released:
         delete_pvc(story.world, kept)
         settle(operator)
-    assert get_retention_state(story.world, kept) == RETAINED
+    assert get_retention_state(story.world, kept) == (
+        HELD if reasons == "always" and not is_released else RETAINED
+    )
     for _ in range(2):
         run_sync(story.main.api.patch(build_api_path("persistentvolumes", kept), patch))
         settle(operator, MINUTE)

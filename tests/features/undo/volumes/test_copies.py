@@ -9,8 +9,8 @@ import pytest
 from countersign.kube.api import ApiError
 from tests.features.undo.volumes._retaining import (
     CLAIMS,
+    HELD,
     OWN_WORK,
-    RETAINED,
     RETENTION_KEY,
     create_bound_pvc,
     delete_pvc,
@@ -171,7 +171,7 @@ def test_volume_without_space_for_the_copies_is_retained(story, operator, monkey
     volume = create_bound_pvc(story.world, annotations={"note": "x" * 3000})
     retain_always(story)
     settle(operator)
-    assert get_retention_state(story.world, volume) == RETAINED
+    assert get_retention_state(story.world, volume) == HELD
     delete_pvc(story.world, volume)
     settle(restart(story.world))
     assert "all annotations of the PVC payments/ledger" in read_record(story.world)[0]["omitted"]

@@ -10,6 +10,7 @@ from countersign.kube.document import ALTERED
 from tests.features.undo.volumes._retaining import (
     CLAIMS,
     DAY,
+    HELD,
     OWN_WORK,
     RETAINED,
     RETENTION_KEY,
@@ -55,7 +56,7 @@ def test_volume_of_a_pvc_without_spec_is_retained(story, operator):
     volume = create_bound_pvc(story.world, **OWN_WORK)
     alter(story.world, CLAIMS, "ledger", "spec", "status", namespace="payments")
     settle(operator)
-    assert get_retention_state(story.world, volume) == RETAINED
+    assert get_retention_state(story.world, volume) == HELD
 
 
 def test_volume_without_spec_is_set_to_retain_once(story, operator, caplog):
@@ -113,13 +114,14 @@ def test_volume_whose_deadline_overflows_does_not_stop_the_others(story, operato
     retain_always(story)
     settle(operator)
     delete_pvc(story.world, odd)
+    settle(operator)
     annotation = json.loads(get_annotation(story.world, odd))
     annotation["always"]["released"] = "9999-12-31T00:00:00Z"
     written = {RETENTION_KEY: json.dumps(annotation)}
     story.world.update(VOLUMES, odd, lambda each: each["metadata"].update(annotations=written))
     other = create_bound_pvc(story.world)
     settle(operator)
-    assert [get_retention_state(story.world, each) for each in (odd, other)] == [RETAINED] * 2
+    assert [get_retention_state(story.world, each) for each in (odd, other)] == [RETAINED, HELD]
     assert f"volume {odd} failed" in caplog.text
 
 
@@ -136,7 +138,7 @@ def test_unexpected_error_in_a_write_shows_in_the_condition(story, operator, mon
     odd = create_bound_pvc(story.world, "odd")
     retain_always(story)
     settle(operator)
-    assert get_retention_state(story.world, other) == RETAINED
+    assert get_retention_state(story.world, other) == HELD
     assert odd in str(story.world.get("protectedenvironments", "prod")["status"])
 
 

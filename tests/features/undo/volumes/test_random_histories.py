@@ -1,14 +1,17 @@
 """Seeded random histories of volumes: approvals, own work, `Always`, restores, second deletions,
-restarts, stale caches and failing writes.
+a person's Retain, copied volumes, a missing hold, uninstallations, restarts, stale caches and
+failing writes.
 
-Each write of the operator that takes a volume off Retain is checked against what people were
-promised:
+Each write of the operator that gives a disk up is checked against what people were promised:
 
-- No disk is released before its deadline, except by `discard` or by the cap on own work.
-- A volume that was given to another PVC, or that was on Retain from the start, stays.
+- No disk is released before its deadline, except by `discard` or by the cap on own work. Time
+  without an installation does not count.
+- A volume that a person has set to Retain, has given to another PVC or has copied, stays.
 - So do the volumes of a malformed record.
 
-At the end, every other disk of a deleted PVC must be gone.
+The operator sets a volume in use to Retain only for an approval or own work. An agent's deletion
+finds its volumes on Retain, or for own work held. At the end, every other disk of a deleted PVC
+must be gone.
 """
 
 import json
@@ -28,9 +31,10 @@ from tests.features.undo.volumes._retaining import (
     CLAIMS,
     DAY,
     OWN_WORK,
-    RETENTION_KEY,
     annotate_retention_record,
     create_bound_pvc,
+    is_held,
+    is_marked,
     set_volume_phase,
 )
 from tests.support.objects import HOUR, MINUTE
@@ -76,10 +80,14 @@ class History:
             self.delete_pvc_as_agent: 5,
             self.delete_namespace_as_agent: 2,
             self.delete_pvc_as_person: 2,
-            self.switch_always: self.random.choice([0, 1]),
+            self.switch_always: self.random.choice([0, 1, 1]),
             self.begin_undo: 3,
             self.create_restored_pvc: 3,
             self.give_volume_away: 1,
+            self.set_retain_by_hand: 1,
+            self.copy_volume: 1,
+            self.lose_hold_for_a_while: 0.5,
+            self.uninstall_for_a_while: 0.5,
             self.discard: 0.5,
             self.damage_record: 0.5,
             self.restart_operator: 1,
@@ -104,7 +112,9 @@ class History:
         for pause in (MINUTE, 30 * DAY, MINUTE, 30 * DAY, MINUTE):
             self.story.wait(pause)
             self.run_operator()
-        for name in self.list_volumes("Released", "Available"):
+        for name in set(self.list_volumes("Released", "Available", "Bound")) - set(
+            self.list_in_use()
+        ):
             assert self.disks[name].must_stay or self.disks[name].may_stay, (name, self.steps)
 
     # --- the check ---
@@ -115,11 +125,14 @@ class History:
         if f"/{VOLUMES}/" not in path:
             return
         name = document["metadata"]["name"]
-        if get_policy(document) == "Retain" or get_policy(self.get_volume(name)) != "Retain":
-            return
+        before = self.get_volume(name)
         disk = self.disks[name]
         records = [record for record in self.list_records() if name in self.read_record(record)]
-        assert not disk.must_stay, (name, self.steps)
+        assert get_policy(document) == "Retain" or not disk.must_stay, (name, self.steps)
+        if get_policy(before) != get_policy(document) == "Retain" and self.find_pvc(name):
+            assert records or self.is_cache_stale, (name, self.steps)
+        if is_kept(document) or not is_kept(before):
+            return
         intact = [record for record in records if not self.is_damaged(record)]
         if any(self.has_annotation(record, "discard") for record in intact):
             return
@@ -167,6 +180,7 @@ class History:
 
     def run_operator(self, *, is_cache_stale=False):
         operator = self.operator
+        self.is_cache_stale = is_cache_stale
         for reconciler in (operator.lifecycle, operator.retention, operator.retention):
             if not is_cache_stale:
                 operator.watches.deliver_pending_events()
@@ -182,12 +196,13 @@ class History:
                 phase = "Available"
             elif self.find_pvc(name):
                 phase = "Bound"
+            if phase == "Released" and is_held(volume) and self.world.has_volume_hold:
+                continue
             if phase != volume["status"]["phase"]:
                 set_volume_phase(self.world, name, phase)
             if phase == "Released" and get_policy(volume) == "Delete":
                 self.world.delete(VOLUMES, name)
-            label = volume["metadata"].get("labels", {}).get(RETENTION_KEY)
-            if phase == "Bound" and label == "always" and self.is_always:
+            if phase == "Bound" and is_marked(volume) and self.is_always:
                 self.promise(name, self.world.now + self.keep_always)
 
     def wait(self):
@@ -218,11 +233,12 @@ class History:
         return answer.allowed
 
     def delete_pvc_as_agent(self):
-        for name in self.draw(self.list_volumes("Bound")):
+        for name in self.draw(self.list_in_use()):
             pvc = self.find_pvc(name)
             if not self.ask_as_agent(CLAIMS, pvc["name"], "payments"):
                 return
             disk = self.disks[name]
+            assert is_kept(self.get_volume(name)), (name, self.steps)
             if "labels" in pvc and self.world.now <= disk.own_work_until:
                 # Its creator's deletion ends the longer period of `Always`.
                 disk.deadline = disk.own_work_until + min(DAY, self.keep)
@@ -243,13 +259,13 @@ class History:
 
     def delete_namespace_as_agent(self):
         if self.ask_as_agent("namespaces", "payments"):
-            for name in self.list_volumes("Bound"):
+            for name in self.list_in_use():
                 self.promise_if_approved(name)
             self.world.delete("namespaces", "payments")
             self.world.create("namespaces", "payments")
 
     def delete_pvc_as_person(self):
-        for name in self.draw(self.list_volumes("Bound")):
+        for name in self.draw(self.list_in_use()):
             self.world.delete(CLAIMS, self.find_pvc(name)["name"], namespace="payments")
 
     def begin_undo(self):
@@ -298,6 +314,62 @@ class History:
             self.world.put(build_api_path(VOLUMES, name), volume)
             self.disks[name].must_stay = get_policy(self.get_volume(name)) == "Retain"
 
+    def set_retain_by_hand(self):
+        for name in self.draw(self.list_in_use()):
+            volume = self.world.get(VOLUMES, name)
+            if get_policy(volume) != "Retain":
+                volume["spec"]["persistentVolumeReclaimPolicy"] = "Retain"
+                self.world.put(build_api_path(VOLUMES, name), volume)
+                self.disks[name].must_stay = True
+
+    def copy_volume(self):
+        """A backup tool brings another cluster's volume with our marks, on Retain, and its PVC."""
+        for original in self.draw(self.list_volumes("Bound", "Released")):
+            name = create_bound_pvc(self.world, f"data-{len(self.disks)}-", policy="Retain")
+            volume = self.world.get(VOLUMES, name)
+            source = self.get_volume(original)
+            for member in {"labels", "annotations"} & source["metadata"].keys():
+                text = json.dumps(source["metadata"][member])
+                for key in {"name", "uid"} & source["spec"]["claimRef"].keys():
+                    text = text.replace(
+                        source["spec"]["claimRef"][key], volume["spec"]["claimRef"][key]
+                    )
+                volume["metadata"][member] = json.loads(text)
+            self.world.put(build_api_path(VOLUMES, name), volume)
+            self.disks[name] = Disk(self.world.now, must_stay=True, own_work_until=None)
+
+    def lose_hold_for_a_while(self):
+        """Once the operator has noticed, an agent deletes only what is on Retain."""
+        self.run_operator()
+        failure_rate, self.failure_rate = self.failure_rate, 0
+        self.world.has_volume_hold = False
+        self.create_pvc()
+        self.story.wait(MINUTE)
+        self.run_operator()
+        for name in self.list_in_use():
+            pvc = self.find_pvc(name)
+            request = self.world.build_deletion_request(
+                KIRO_USER, CLAIMS, pvc["name"], namespace="payments", dry_run=True
+            )
+            if self.story.main.ask(request).allowed:
+                assert get_policy(self.get_volume(name)) == "Retain", (name, self.steps)
+        self.world.has_volume_hold = True
+        self.failure_rate = failure_rate
+
+    def uninstall_for_a_while(self):
+        """A person deletes a PVC meanwhile. The new installation creates `default` again."""
+        self.delete_pvc_as_person()
+        self.run_volume_controller()
+        began = self.world.now
+        self.story.wait(20 * DAY)
+        for name in set(self.disks) - set(self.list_in_use()):
+            if self.disks[name].deadline > began:
+                self.disks[name].deadline += self.world.now - began
+        default = self.world.get("protectedenvironments", "default")
+        self.world.delete("protectedenvironments", "default")
+        self.world.create("protectedenvironments", "default", spec=default["spec"])
+        self.restart_operator()
+
     def discard(self):
         for record in self.draw(self.list_records()):
             self.void_deadlines([name for name in self.disks if name in self.read_record(record)])
@@ -321,11 +393,14 @@ class History:
         volumes = self.world.list_collection(build_api_path(VOLUMES))
         return [pv["metadata"]["name"] for pv in volumes if pv["status"]["phase"] in phases]
 
+    def list_in_use(self):
+        return list(filter(self.find_pvc, self.list_volumes("Bound")))
+
     def find_pvc(self, volume):
         """The metadata of the PVC that the volume is bound to, or None."""
         reference = self.get_volume(volume)["spec"]["claimRef"]
         pvc = self.world.get(CLAIMS, reference["name"], namespace="payments")
-        if pvc is None or pvc["metadata"]["uid"] != reference["uid"]:
+        if pvc is None or pvc["metadata"]["uid"] != reference.get("uid"):
             return None
         return pvc["metadata"]
 
@@ -355,6 +430,10 @@ class History:
 
 def cut_off_last_character(record):
     record["data"]["record"] = record["data"]["record"][:-1]
+
+
+def is_kept(volume):
+    return get_policy(volume) == "Retain" or is_held(volume)
 
 
 def get_policy(volume):

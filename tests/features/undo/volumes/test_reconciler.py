@@ -54,6 +54,7 @@ def test_approved_deletion_is_allowed_once_its_volumes_are_retained(story, opera
         "claim": {"name": "ledger", "namespace": "payments", "uid": claim["metadata"]["uid"]},
         "policy": "Delete",
         "record": request,
+        "setOn": story.world.get("persistentvolumes", volume)["metadata"]["uid"],
         "until": "2026-11-29T13:00:00Z",
     }
     assert mark == json.dumps(json.loads(mark), sort_keys=True, separators=(",", ":"))

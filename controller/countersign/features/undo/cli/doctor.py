@@ -10,6 +10,7 @@ from datetime import datetime, timedelta
 from countersign.api.deployers import identify_gitops_tool
 from countersign.api.history import get_history_namespace
 from countersign.api.names import MANUAL
+from countersign.api.retained_volumes import parse_volume
 from countersign.api.status_types import ReportedBypass
 from countersign.api.types import DEFAULT_KEEP_DELETED, RecordDeletions
 from countersign.api.views import read_agent, read_environment
@@ -20,7 +21,7 @@ from countersign.cli.commands.doctor.setup import (
     Finding,
     FindingState,
 )
-from countersign.cli.console.printed_commands import format_kubectl
+from countersign.cli.console.printed_commands import format_command, format_kubectl
 from countersign.features.undo.cli.history_health import check_history_writable
 from countersign.features.undo.cli.read.history_reader import HistoryReader
 from countersign.features.undo.history.entry import ALWAYS
@@ -36,21 +37,23 @@ def check_undo(objects: ClusterObjects) -> Iterator[Finding]:
     yield from check_agents_reading_secret_history(objects.identities, history_namespace)
     yield from check_history_writable(objects.environments, history_namespace)
     yield from check_reach_of_recorded_deletions(objects)
-    yield from check_terminating_volumes(objects)
+    volumes = list_if_allowed(objects.cluster, "persistentvolumes") or ()
+    yield from check_terminating_volumes(volumes)
+    yield from check_inherited_retain(volumes)
     if warning := check_recorded_namespaces_retain_volumes(objects):
         yield warning
     else:  # Both checks advise `retainVolumes: Always`, so one warning is enough.
         yield from recommend_retaining_volumes(objects.environments, objects.service_accounts)
 
 
-def check_terminating_volumes(objects: ClusterObjects) -> Iterator[Finding]:
+def check_terminating_volumes(volumes: Sequence[JsonObject]) -> Iterator[Finding]:
     """Warns of bound PersistentVolumes that are being deleted.
 
     Such a volume keeps working while it is bound, so nobody else notices.
     """
     names = [
         get_name(volume)
-        for volume in list_if_allowed(objects.cluster, "persistentvolumes") or ()
+        for volume in volumes
         if is_terminating(volume) and get_string(volume, "status", "phase") == "Bound"
     ]
     if names:
@@ -62,6 +65,18 @@ def check_terminating_volumes(objects: ClusterObjects) -> Iterator[Finding]:
             "even if the disk is retained.",
             "save the manifests, from which you can create them again for their disks: "
             f"{format_kubectl('get', 'persistentvolumes', '-o', 'yaml')}",
+        )
+
+
+def check_inherited_retain(volumes: Sequence[JsonObject]) -> Iterator[Finding]:
+    names = [volume.name for volume in map(parse_volume, volumes) if volume.has_inherited_retain]
+    if names:
+        yield Finding(
+            FindingState.CHECK,
+            "An earlier version has set these bound PersistentVolumes to Retain: "
+            f"{format_truncated_list(names, MAX_NAMES_LISTED)}. "
+            "Their disks will never be deleted, since somebody may rely on that.",
+            f"if nobody does, give them their old policy: {format_command('unretain')}",
         )
 
 

@@ -13,7 +13,8 @@ A volume is retained for one of three reasons:
 - Its creator may delete the PVC without approval, as own work (`own_work.py`).
 - Its environment has `retainVolumes: Always`, so it is retained *in advance*. `advance.py` makes
   the writes that `advance_plan.py` plans, and pauses if they fail or are undone (`resets.py`).
-  Once the PVC is gone, `advance_deleted_pvcs.py` starts the deadline and writes a record.
+  Until the PVC is gone, the volume keeps its own policy, and an admission policy holds the disk,
+  which `hold_trial.py` tries. Then `advance_deleted_pvcs.py` starts the deadline and writes a record.
   `advance_report.py` sets the conditions and metrics.
 
 So that `undo` can create the PVC again, the operator saves a copy of it, and in the last two cases
@@ -22,4 +23,5 @@ one of its namespace. `copies.py` makes these copies, `copy_cache.py` holds the 
 
 `record_lifecycle.py` takes each record to its end: an undo, `discard`, its deadline or an unused
 approval. Only `reclaim.py` gives a volume its previous policy back, which may erase its disk.
+`reinstallation.py` postpones the deadlines that an earlier installation has left.
 """

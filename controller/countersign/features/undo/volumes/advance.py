@@ -3,8 +3,8 @@
 The operator acts before their PVCs are deleted (docs/operations/undo.md, Retain volumes always).
 
 Everything that must outlive Countersign is in the volume's annotation (api/advance_retention.py).
-The reclaim policy Retain does the rest, so neither the webhook nor the operator has to run while a
-PVC is deleted.
+The hold (policies/volume_hold.py) does the rest, so neither the webhook nor the operator has to run
+while a PVC is deleted. The volume then stays Bound until the operator sets it to Retain.
 
 An approval or own work may retain the same volume. Their records then list it, but it keeps the
 annotation of `retainVolumes: Always`. reclaim.py says when the volume gets its policy back.
@@ -21,7 +21,7 @@ from functools import cache, partial
 from typing import Final, NamedTuple
 
 from countersign.api.advance_retention import AdvanceRetention
-from countersign.api.retained_volumes import Volume
+from countersign.api.retained_volumes import RETAIN, Volume
 from countersign.api.types import ProtectedEnvironment
 from countersign.decision.snapshot import EnvironmentIndex, Snapshot
 from countersign.features.undo.volumes.advance_deleted_pvcs import ReleasedVolumeRecorder
@@ -34,7 +34,13 @@ from countersign.features.undo.volumes.advance_plan import (
 )
 from countersign.features.undo.volumes.advance_report import AdvanceRetentionReporter
 from countersign.features.undo.volumes.copy_cache import CopyCache
-from countersign.features.undo.volumes.reclaim import ReclaimReason, plan_reclaim, reclaim
+from countersign.features.undo.volumes.hold_trial import HoldTrial
+from countersign.features.undo.volumes.reclaim import (
+    ReclaimReason,
+    is_retain_promised,
+    plan_reclaim,
+    reclaim,
+)
 from countersign.features.undo.volumes.resets import ResetTracker
 from countersign.features.undo.volumes.store import RetentionStore, run_in_batches
 from countersign.kube.api import Clock, ConflictError
@@ -58,12 +64,14 @@ class AdvanceRetentionReconciler:
         copies: CopyCache,
         recorder: ReleasedVolumeRecorder,
         reporter: AdvanceRetentionReporter,
+        hold: HoldTrial,
     ) -> None:
         self._clock = clock
         self._store = store
         self._copies = copies
         self._recorder = recorder
         self._reporter = reporter
+        self._hold = hold
         self._resets = ResetTracker()
 
     async def reconcile(self, snapshot: Snapshot) -> None:
@@ -77,9 +85,12 @@ class AdvanceRetentionReconciler:
             self._copies.check()
             writes, unretained = self._plan_writes(snapshot, EnvironmentIndex(retaining), now)
             await run_in_batches(writes[:_MAX_WRITES_PER_PASS], partial(self._try_write, now))
+        await self._hold.repeat(self._store.volumes.values())
         self._resets.forget_old_attempts({volume.uid for volume, _ in unretained}, now)
         await self._recorder.delete_records_without_volume()
-        await self._reporter.report(environments, self._store.volumes, self._explain(unretained))
+        await self._reporter.report(
+            environments, self._store.volumes, self._explain(unretained), self._hold.failure
+        )
 
     def _plan_writes(
         self, snapshot: Snapshot, retaining: EnvironmentIndex, now: datetime
@@ -131,12 +142,25 @@ class AdvanceRetentionReconciler:
         claim = self._copies.get_existing(volume.namespaced_pvc_name, volume.claim_uid)
         if claim and self._copies.is_temporary(claim):
             period = timedelta()
-        wanted = plan_bound_volume(volume, period, namespace, claim, now)
+        needs_retain = claim is None or self._must_stay_on_retain(volume, now)
+        wanted = plan_bound_volume(volume, period, namespace, claim, now, needs_retain=needs_retain)
         if wanted is None:
             return None, False
-        if wanted.ended or volume.is_retained_in_advance:
+        if not volume.is_retained_in_advance:
+            return _Write(volume, partial(self._retain, volume, wanted, now)), True
+        if claim is not None:
             return self._plan_update(volume, wanted, now), False
-        return _Write(volume, partial(self._retain, volume, wanted, now)), True
+        if volume.policy == RETAIN:
+            return None, False  # Kubernetes is about to release it.
+        # The PVC is gone, and the hold keeps the volume from being released.
+        return _Write(volume, partial(self._store.retain_in_advance, volume, wanted)), False
+
+    def _must_stay_on_retain(self, volume: Volume, now: datetime) -> bool:
+        """Whether the hold cannot replace a Retain that the operator has set on a bound volume."""
+        if volume.policy == volume.original_policy:
+            return False
+        is_held = self._hold.holds(volume) and not volume.is_altered
+        return not is_held or is_retain_promised(self._store, volume, now)
 
     def _plan_update(
         self, volume: Volume, wanted: AdvanceRetention, now: datetime
@@ -185,7 +209,13 @@ class AdvanceRetentionReconciler:
     def _plan_end(self, volume: Volume, now: datetime) -> _Write | None:
         if plan_reclaim(self._store, volume, ReclaimReason.DEADLINE, now) is None:
             return None
-        return _Write(volume, partial(reclaim, self._store, volume, ReclaimReason.DEADLINE, now))
+        return _Write(volume, partial(self._end, volume, now))
+
+    async def _end(self, volume: Volume, now: datetime) -> None:
+        # A held volume does not change when its PVC goes, so its resourceVersion proves nothing.
+        if volume.has_bound_pvc and not await self._recorder.does_pvc_exist(volume):
+            return
+        await reclaim(self._store, volume, ReclaimReason.DEADLINE, now)
 
     async def _retain(self, volume: Volume, retention: AdvanceRetention, now: datetime) -> None:
         await self._store.retain_in_advance(volume, retention)

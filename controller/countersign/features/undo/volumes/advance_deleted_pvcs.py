@@ -59,10 +59,8 @@ class ReleasedVolumeRecorder:
         self, volume: Volume, retention: AdvanceRetention, records: Sequence[DeletionRecord]
     ) -> None:
         """Start the volume's deadline. `records` are those that list the volume."""
-        if volume.claim_uid:
-            claim = await self._live.read_partial(volume.pvc_as_target, timeout=_TIMEOUT_SECONDS)
-            if get_uid(claim) == volume.claim_uid:
-                return  # A volume that a new PVC has just bound may still have the phase Released.
+        if await self.does_pvc_exist(volume):
+            return  # A volume that a new PVC has just bound may still have the phase Released.
         own_work = await self._find_deletion_by_creator(volume, retention, records)
         if own_work is None:
             await self._store.retain_in_advance(volume, retention)
@@ -75,8 +73,16 @@ class ReleasedVolumeRecorder:
             own_work.name,
             own_work.until,
             retention.creator,
+            set_on=volume.uid,
         )
         await self._store.patch_volume(volume, {}, annotation)
+
+    async def does_pvc_exist(self, volume: Volume) -> bool:
+        """Whether a live read finds the PVC that the volume names."""
+        if not volume.claim_uid:
+            return False
+        claim = await self._live.read_partial(volume.pvc_as_target, timeout=_TIMEOUT_SECONDS)
+        return get_uid(claim) == volume.claim_uid
 
     async def _find_deletion_by_creator(
         self, volume: Volume, retention: AdvanceRetention, records: Sequence[DeletionRecord]
@@ -181,7 +187,10 @@ class ReleasedVolumeRecorder:
 
     def _has_volume(self, record: DeletionRecord) -> bool:
         volumes = (self._store.volumes.get(listed.name) for listed in record.volumes)
-        return any(volume and volume.policy == RETAIN for volume in volumes)
+        return any(
+            volume and (volume.policy == RETAIN or volume.is_retained_in_advance)
+            for volume in volumes
+        )
 
 
 def _build_claim(volume: JsonObject, retention: AdvanceRetention) -> Copy:

@@ -17,7 +17,7 @@ from collections.abc import Iterable
 from datetime import datetime, timedelta
 
 from countersign.api.advance_retention import AdvanceRetention
-from countersign.api.retained_volumes import RETAIN, Volume
+from countersign.api.retained_volumes import Volume
 from countersign.api.types import ProtectedEnvironment
 from countersign.features.undo.volumes.copies import Copy
 
@@ -42,20 +42,23 @@ def plan_bound_volume(
     namespace: Copy | None,
     claim: Copy | None,
     now: datetime,
+    *,
+    needs_retain: bool,
 ) -> AdvanceRetention | None:
     """The annotation that a bound volume must have; None if it is not retained in advance.
 
     `period` is the longest `keepDeleted` of the environments that retain the volume, or zero.
-    `namespace` and `claim` are None if the cache lacks them.
+    `namespace` and `claim` are None if the cache lacks them. Without `needs_retain`, the volume
+    has its own reclaim policy.
     """
     retention = volume.advance
     if retention is None:
         if not period or claim is None:
             return None
         retention = _begin_retention(volume, period)
-    if volume.policy != RETAIN:
-        # Somebody has set the policy since we saved it, so theirs is the one to restore.
-        retention = retention._replace(policy=volume.policy)
+    if not volume.has_inherited_retain:
+        set_on = volume.uid if needs_retain else ""
+        retention = retention._replace(policy=volume.original_policy, set_on=set_on)
     retention = _follow_claim(retention, volume)._replace(released=None)
     retention = with_copies(retention, namespace, claim)
     if not period:
@@ -78,6 +81,7 @@ def plan_released_volume(
         return retention
     if not is_same_claim:
         retention = _follow_claim(retention, volume)
+    retention = retention._replace(policy=volume.original_policy, set_on=volume.uid)
     return retention._replace(released=now, period=max(period, retention.period))
 
 
@@ -122,7 +126,6 @@ def _follow_claim(retention: AdvanceRetention, volume: Volume) -> AdvanceRetenti
     if retention.uid == volume.claim_uid:
         return retention
     return retention._replace(
-        policy=volume.original_policy,
         namespace=volume.namespace,
         claim=volume.claim,
         uid=volume.claim_uid,

@@ -7,7 +7,7 @@ retained and therefore still cost money.
 from collections.abc import Callable, Mapping, Sequence
 from typing import Final
 
-from countersign.api.advance_retention import RELEASED_VOLUMES, VOLUMES_RETAINED
+from countersign.api.advance_retention import HOLD_POLICY, RELEASED_VOLUMES, VOLUMES_RETAINED
 from countersign.api.names import DEFAULT_ENVIRONMENT
 from countersign.api.quantity import parse_quantity_bytes
 from countersign.api.retained_volumes import RETAIN, Volume
@@ -35,11 +35,12 @@ class AdvanceRetentionReporter:
         environments: Sequence[ProtectedEnvironment],
         volumes: Mapping[str, Volume],
         unretained: Mapping[str, Mapping[str, str]],
+        hold_failure: str,
     ) -> None:
         """Sets the metrics, and writes the conditions of each environment.
 
         `unretained` says, by environment and volume, why a volume is not retained. The reason is ""
-        if the operator has yet to try. Raises ApiError.
+        if the operator has yet to try. `hold_failure` says why the hold's trial has failed. Raises ApiError.
         """
         # A volume whose own policy is Retain would stay without us.
         released = [
@@ -52,7 +53,8 @@ class AdvanceRetentionReporter:
             name = environment.meta.name
             conditions = []
             if environment.retain_volumes is RetainVolumes.ALWAYS:
-                conditions.append(_build_retained_condition(environment, unretained.get(name, {})))
+                reasons = unretained.get(name, {})
+                conditions.append(_build_retained_condition(environment, reasons, hold_failure))
             if released and name == DEFAULT_ENVIRONMENT:
                 conditions.append(_build_released_condition(released))
             await self._write_conditions(environment, conditions)
@@ -76,7 +78,7 @@ class AdvanceRetentionReporter:
 
 
 def _build_retained_condition(
-    environment: ProtectedEnvironment, unretained: Mapping[str, str]
+    environment: ProtectedEnvironment, unretained: Mapping[str, str], hold_failure: str
 ) -> Condition:
     if not environment.keep_deleted:
         return Condition(
@@ -86,6 +88,15 @@ def _build_retained_condition(
             message="retainVolumes is Always, but keepDeleted is 0s, "
             "so this environment retains no volumes. "
             "Set keepDeleted to a longer time.",
+        )
+    if hold_failure:
+        return Condition(
+            VOLUMES_RETAINED,
+            holds=False,
+            reason="HoldFailed",
+            message="Deleting a PVC may delete its disk, "
+            f"because the trial of the admission policy {HOLD_POLICY} has failed: {hold_failure}. "
+            "The operator's log says if it cannot restore that policy.",
         )
     failures = sorted(f"{name} ({reason})" for name, reason in unretained.items() if reason)
     if failures:

@@ -1,7 +1,8 @@
 """Retains the volumes that their creator may delete without approval, as own work.
 
 Such a deletion is allowed at once, and the disk is gone seconds later. So the operator retains the
-volume from the moment that it is bound (docs/reference/retained-volumes.md).
+volume from the moment that it is bound (docs/reference/retained-volumes.md). It sets Retain, unless
+the hold keeps the disk. The saved creator then tells the webhook that the record exists.
 """
 
 import logging
@@ -20,6 +21,7 @@ from countersign.decision.undo_window import get_own_work_period, get_own_work_r
 from countersign.features.undo.history.entry import ObjectLocation
 from countersign.features.undo.volumes.copies import copy_claim
 from countersign.features.undo.volumes.copy_cache import CopyCache
+from countersign.features.undo.volumes.hold_trial import HoldTrial
 from countersign.features.undo.volumes.reclaim import ReclaimReason, reclaim
 from countersign.features.undo.volumes.record import DeletionRecord, RecordKind
 from countersign.features.undo.volumes.store import (
@@ -42,12 +44,18 @@ _TIMEOUT_SECONDS: Final = 5.0
 
 class OwnWorkRetainer:
     def __init__(
-        self, clock: Clock, live: LiveReader, store: RetentionStore, copies: CopyCache
+        self,
+        clock: Clock,
+        live: LiveReader,
+        store: RetentionStore,
+        copies: CopyCache,
+        hold: HoldTrial,
     ) -> None:
         self._clock = clock
         self._live = live
         self._store = store
         self._copies = copies
+        self._hold = hold
         # volumes already found not to need retention; each is skipped until it changes
         self._not_own_work: set[Volume] = set()
         self._failed_at: dict[Volume, float] = {}
@@ -94,7 +102,7 @@ class OwnWorkRetainer:
             raise
 
     def _may_need_retaining(self, volume: Volume) -> bool:
-        if volume.policy != RETAIN:
+        if volume.policy != RETAIN and not self._hold.holds(volume):
             return True
         if volume.original_policy == RETAIN:
             return False
@@ -136,7 +144,9 @@ class OwnWorkRetainer:
             copies.append(namespace)
         await self._store.write_deletion_record(record, copies, environments)
         volume = self._store.volumes.get(volume.name, volume)
-        if volume.retention is None or volume.policy != RETAIN:
+        if volume.advance and self._hold.holds(volume):
+            await self._store.annotate_volume(volume, volume.advance._replace(creator=creator))
+        elif volume.retention is None or volume.policy != RETAIN:
             await self._store.retain_volume(volume, record.name, retain_until, creator)
 
     async def release_volumes_over_limit(self) -> None:

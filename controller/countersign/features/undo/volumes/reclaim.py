@@ -1,7 +1,8 @@
 """Decides when a retained volume gets its reclaim policy back, which may erase its disk.
 
-The operator takes a volume off Retain nowhere else. Approvals, own work and `retainVolumes: Always`
-only say why they ask, and `plan_reclaim` has every condition under which the answer is no.
+The operator ends a retention nowhere else. Approvals, own work and `retainVolumes: Always` only say
+why they ask, and `plan_reclaim` has every condition under which the answer is no. A volume that is
+in use again also gets its policy back if the hold takes over, unless `is_retain_promised`.
 
 A person can do so with `unretain`, but only for a volume whose PVC is in use (cli/unretain.py).
 """
@@ -12,7 +13,11 @@ from enum import Enum, auto
 from typing import NamedTuple
 
 from countersign.api.retained_volumes import RETAIN, RetentionAnnotation, Volume
-from countersign.features.undo.volumes.record import DeletionRecord, find_record_outlasting_discard
+from countersign.features.undo.volumes.record import (
+    DeletionRecord,
+    RecordKind,
+    find_record_outlasting_discard,
+)
 from countersign.features.undo.volumes.store import RetentionStore
 from countersign.kube.document import Json
 
@@ -52,7 +57,8 @@ def plan_reclaim(
         return None  # Its PVC was deleted all the same.
     if reason is ReclaimReason.DISCARD and volume.advance and volume.has_bound_pvc:
         return None  # Its environment retains it, whatever happens to a record.
-    if volume.policy == RETAIN:  # Otherwise somebody else has already taken it off Retain.
+    is_marked_and_bound = volume.advance is not None and volume.has_bound_pvc
+    if volume.policy == RETAIN or is_marked_and_bound:  # Otherwise somebody has given the disk up.
         if store.may_be_in_malformed_record(volume):
             return None  # That record's deadline is unknown.
         if reason is ReclaimReason.DEADLINE and not _is_past_deadline(store, volume, now):
@@ -66,13 +72,28 @@ def plan_reclaim(
         return Reclaim({})  # The data now belongs to whoever gave the volume to that PVC.
     # This is Retain if the volume was on Retain from the start.
     spec: Json = {"persistentVolumeReclaimPolicy": volume.original_policy}
-    if not volume.claim_uid:
+    if not volume.claim_uid and volume.policy == RETAIN:
         # An undo was not finished. Kubernetes deletes only a volume that counts as Released.
         spec["claimRef"] = {"uid": volume.saved.uid}
     return Reclaim(spec)
 
 
+def is_retain_promised(store: RetentionStore, volume: Volume, now: datetime) -> bool:
+    """Whether an approval has promised the disk. That must not rest on a label, as the hold does."""
+    if store.may_be_in_malformed_record(volume):
+        return True
+    return any(
+        record.kind is RecordKind.APPROVED and not record.has_ended(now)
+        for record in store.list_records_of(volume)
+    )
+
+
 def _is_past_deadline(store: RetentionStore, volume: Volume, now: datetime) -> bool:
+    if store.installation is None:
+        return False
+    began, earliest_deadline = store.installation
+    if volume.phase_since and volume.phase_since < began and now < earliest_deadline:
+        return False
     if volume.retention:
         # If somebody has deleted the record, the annotation still says when the retention ends.
         record = store.records.get(volume.retention.record)

@@ -28,10 +28,12 @@ from countersign.features.undo.volumes.advance import AdvanceRetentionReconciler
 from countersign.features.undo.volumes.copies import Copy, copy_claim
 from countersign.features.undo.volumes.copy_cache import CopyCache
 from countersign.features.undo.volumes.copy_updates import CopyUpdateReconciler
+from countersign.features.undo.volumes.hold_trial import HoldTrial
 from countersign.features.undo.volumes.inventory import list_objects_deleted_with_target
 from countersign.features.undo.volumes.own_work import OwnWorkRetainer
 from countersign.features.undo.volumes.record import DeletionRecord, RecordedVolume, RecordKind
 from countersign.features.undo.volumes.record_lifecycle import IN_FLIGHT, RecordLifecycleReconciler
+from countersign.features.undo.volumes.reinstallation import find_installation, postpone_deadlines
 from countersign.features.undo.volumes.status import (
     describe_custom_contents,
     describe_data_left_to_finalizers,
@@ -97,6 +99,7 @@ class RetentionReconciler:
         *,
         advance: AdvanceRetentionReconciler,
         copies: CopyCache,
+        hold: HoldTrial,
     ) -> None:
         self._api = api
         self._clock = clock
@@ -108,7 +111,7 @@ class RetentionReconciler:
         self._retained_altered: set[Volume] = set()
         self._lookups: dict[str, _PvcLookup] = {}  # by change request
         self._list_slots = asyncio.Semaphore(_MAX_INVENTORY_LISTS)
-        self._own_work = OwnWorkRetainer(clock, live, store, copies)
+        self._own_work = OwnWorkRetainer(clock, live, store, copies, hold)
         self._copy_updates = CopyUpdateReconciler(store, copies)
         self._lifecycle = RecordLifecycleReconciler(
             api, clock, live, statuses, store, history.erase
@@ -430,13 +433,15 @@ class RetentionReconciler:
         self._lookups = {
             name: lookup for name, lookup in self._lookups.items() if name in snapshot.requests
         }
+        self._store.installation = find_installation(snapshot)
         is_paused = self._lifecycle.was_record_recently_discarded
         steps: Sequence[Callable[[], Awaitable[None]]] = (
             self._retain_altered_volumes,
+            partial(postpone_deadlines, self._store),
+            # Before own work, which needs no Retain for a volume that is marked.
+            partial(self._advance.reconcile, snapshot),
             partial(self._own_work.retain_agent_created_volumes, snapshot, is_paused),
             self._own_work.release_volumes_over_limit,
-            # After own work, so that its record exists before its creator may delete the PVC.
-            partial(self._advance.reconcile, snapshot),
             partial(self._lifecycle.reconcile, snapshot),
             self._copy_updates.reconcile,
         )

@@ -51,9 +51,7 @@ class ResetTracker:
             return f"the API server rejected the change: {attempts.error}"
         if attempts.number < _MAX_ATTEMPTS:
             return ""
-        if volume.policy_manager:
-            return f"{volume.policy_manager} keeps resetting the reclaim policy"
-        return "another program keeps undoing the change"
+        return "another program keeps removing Countersign's label or annotation"
 
     def forget_old_attempts(self, unretained_uids: Collection[str], now: datetime) -> None:
         """Forget the volumes that have stayed retained for an hour, or that need no retaining."""

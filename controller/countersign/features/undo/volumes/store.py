@@ -9,7 +9,7 @@ import logging
 from collections.abc import Awaitable, Callable, Iterable, Sequence
 from datetime import datetime
 from http import HTTPStatus
-from typing import Final
+from typing import Final, NamedTuple
 
 from countersign.api.advance_retention import LABEL_VALUE, AdvanceRetention
 from countersign.api.history import RECORD_KEY, get_history_namespace
@@ -56,6 +56,12 @@ _MAX_CONCURRENT_WRITES: Final = 50  # the maximum number of objects that are wri
 _VOLUMES_PATH: Final = "/api/v1/persistentvolumes"
 
 
+class Installation(NamedTuple):
+    began: datetime
+    earliest_deadline: datetime
+    """No disk that an earlier installation has retained goes before this (reinstallation.py)."""
+
+
 class RetentionStore:
     """Holds the cached volumes and deletion records, and writes them.
 
@@ -80,6 +86,8 @@ class RetentionStore:
         self._path = f"/api/v1/namespaces/{namespace}/configmaps"
         self.volumes: dict[str, Volume] = {}
         self.records: dict[str, DeletionRecord] = {}
+        self.installation: Installation | None = None
+        """None while it is unknown when Countersign was installed."""
         self._malformed: dict[str, str] = {}  # the text of each malformed record, by its name
         self._records_by_volume: dict[str, dict[str, DeletionRecord]] = {}
         watches.add_listener(_VOLUMES_PATH, self._handle_volume_event)
@@ -171,9 +179,15 @@ class RetentionStore:
         await self._send_patch(volume, spec, _build_metadata(None, None))
 
     async def retain_in_advance(self, volume: Volume, retention: AdvanceRetention) -> None:
-        """Sets the volume to Retain, with this annotation."""
+        """Writes this annotation, and the reclaim policy that it describes."""
+        policy = retention.policy if retention.set_on == "" else RETAIN
+        await self.annotate_volume(volume, retention, {"persistentVolumeReclaimPolicy": policy})
+
+    async def annotate_volume(
+        self, volume: Volume, retention: AdvanceRetention, spec: Json | None = None
+    ) -> None:
+        """Writes this annotation and its label, and patches the spec if one is given."""
         metadata = _build_metadata(LABEL_VALUE, retention.serialize())
-        spec = {"persistentVolumeReclaimPolicy": RETAIN}
         try:
             await self._send_patch(volume, spec, metadata)
         except ApiError as error:
@@ -191,7 +205,7 @@ class RetentionStore:
         """Read the whole volume from the API server. Raises ApiError."""
         return await self._api.get(f"{_VOLUMES_PATH}/{volume.name}")
 
-    async def _send_patch(self, volume: Volume, spec: Json, metadata: Json) -> None:
+    async def _send_patch(self, volume: Volume, spec: Json | None, metadata: Json) -> None:
         patch = {"metadata": {**metadata, "uid": volume.uid, "resourceVersion": volume.version}}
         if spec:
             patch["spec"] = spec
@@ -209,7 +223,9 @@ class RetentionStore:
         if volume.advance:
             # Being listed in the record retains the volume. Its annotation must get no deadline.
             retention = volume.advance._replace(
-                policy=volume.original_policy, creator=creator or volume.advance.creator
+                policy=volume.original_policy,
+                set_on=volume.uid,
+                creator=creator or volume.advance.creator,
             )
             await self.retain_in_advance(volume, retention)
             return
@@ -223,6 +239,7 @@ class RetentionStore:
             deletion_record_name,
             retain_until,
             creator,
+            set_on=volume.uid,
         )
         await self.patch_volume(volume, {"persistentVolumeReclaimPolicy": RETAIN}, mark)
 
@@ -290,6 +307,16 @@ class RetentionStore:
             "metadata": {"resourceVersion": get_string(live, "metadata", "resourceVersion")},
             "data": {RECORD_KEY: render_canonical_json(details)},
             "binaryData": _pack_manifests(manifests),
+        }
+        await self._patch_record(record, patch)
+
+    async def postpone_record(self, record: DeletionRecord, until: datetime) -> None:
+        """Gives the deletion record a later deadline. Raises ApiError."""
+        live = await self._fetch_record(record)
+        details = parse_json(get_string(live, "data", RECORD_KEY))
+        patch = {
+            "metadata": {"resourceVersion": get_string(live, "metadata", "resourceVersion")},
+            "data": {RECORD_KEY: render_canonical_json({**details, "until": render_time(until)})},
         }
         await self._patch_record(record, patch)
 

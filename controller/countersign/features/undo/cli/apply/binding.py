@@ -7,7 +7,6 @@ Countersign's operator frees it. In this module, `namespaces` maps names to UIDs
 from collections.abc import Callable, Mapping, Sequence
 from functools import partial
 
-from countersign.api.advance_retention import read_advance_retention
 from countersign.api.names import ANNOTATION_KEPT, LABEL_KEPT
 from countersign.features.undo.cli.apply.order import find_missing_prerequisite
 from countersign.features.undo.cli.apply.records import request_volumes
@@ -80,22 +79,10 @@ def check_other_claims(group: Sequence[UndoStep], failed: Sequence[UndoStep]) ->
 def _retain_newer_volume(context: Context, claim: UndoStep) -> None:
     """Makes sure that the newer PVC's volume survives the PVC's deletion, and tells the user.
 
-    Unless `retainVolumes: Always` retains it already, this sets its reclaim policy to Retain.
-    Raises UnsafeReplacementError if it then reads back another policy.
+    It sets Retain for good. Raises UnsafeReplacementError if it then reads back another policy.
     """
     name = get_volume_name(claim.live)
-    volume = read_volumes(context.cluster, [name]).get(name, {})
-    remains = (
-        f"The newer data of PVC {claim.place.namespaced_name} remains in PersistentVolume {name}"
-    )
-    policy = get_string(volume, "spec", "persistentVolumeReclaimPolicy")
-    if read_advance_retention(volume) and policy == "Retain":
-        context.terminal.print_line(
-            f"{remains}, for as long as the environment's keepDeleted says. `undo` lists it."
-        )
-        return
-    # Remove our label and annotation too. If they mark the volume as an agent's own work, the
-    # operator would retain it only for a short time.
+    # Remove our label and annotation too, or the operator might give the volume its old policy back.
     patch = {
         "metadata": {"labels": {LABEL_KEPT: None}, "annotations": {ANNOTATION_KEPT: None}},
         "spec": {"persistentVolumeReclaimPolicy": "Retain"},
@@ -105,7 +92,8 @@ def _retain_newer_volume(context: Context, claim: UndoStep) -> None:
     if get_string(volume, "spec", "persistentVolumeReclaimPolicy") != "Retain":
         raise UnsafeReplacementError(claim, NoteReason.NOT_RETAINED.of(name))
     context.terminal.print_line(
-        f"{remains}, whose reclaim policy is now Retain. "
+        f"The newer data of PVC {claim.place.namespaced_name} remains in PersistentVolume {name}, "
+        "whose reclaim policy is now Retain. "
         "Delete that volume yourself when you no longer need it."
     )
 

@@ -8,7 +8,10 @@ retained. A *doomed* object is not terminating yet, but its namespace is (read/t
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from typing import Final
 
-from countersign.api.names import MANUAL
+from countersign.api.advance_retention import VOLUMES_RETAINED
+from countersign.api.names import API_ROOT, MANUAL
+from countersign.api.retained_volumes import RETAIN, parse_volume
+from countersign.api.views import read_environment
 from countersign.cli.cluster.kubectl import KubectlClient, KubectlError
 from countersign.features.undo.cli.context import Context
 from countersign.features.undo.cli.plan.notes import Rerun
@@ -90,17 +93,27 @@ def _describe_copies(context: Context, held: Sequence[HeldObject]) -> dict[str, 
     }
 
 
+def _is_hold_in_force(cluster: KubectlClient) -> bool:
+    """Whether the operator reports that the hold's trial passes. Raises KubectlError."""
+    environments = map(
+        read_environment, list_all_pages(cluster, f"{API_ROOT}/protectedenvironments")
+    )
+    return any(each.conditions.get(VOLUMES_RETAINED).status == "True" for each in environments)
+
+
 def _describe_volumes(cluster: KubectlClient, namespaces: Collection[str]) -> dict[str, list[str]]:
     """Returns the names of PVCs, under titles that say whether their volumes are retained."""
     retained = []
     unretained = []
     try:
+        is_hold_in_force = _is_hold_in_force(cluster)
         for volume in list_all_pages(cluster, VOLUMES.collection_path):
             namespace = get_string(volume, "spec", "claimRef", "namespace")
             if not namespace or namespace not in namespaces:
                 continue
             claim = f"{namespace}/{get_string(volume, 'spec', 'claimRef', 'name')}"
-            if get_string(volume, "spec", "persistentVolumeReclaimPolicy") == "Retain":
+            parsed = parse_volume(volume)
+            if parsed.policy == RETAIN or (is_hold_in_force and parsed.is_retained_in_advance):
                 retained.append(claim)
             else:
                 unretained.append(claim)
