@@ -169,9 +169,8 @@ def test_error_names_the_missing_or_mismatched_secret_key():
         TlsKeyPair.from_secret({"data": {**GIVEN.data, "tls.key": ROOT.data["tls.key"]}})
 
 
-def test_certificate_is_served_by_a_python_without_memfd_create(monkeypatch, tmp_path):
+def test_certificate_is_served_without_memfd_create_or_a_temporary_folder(monkeypatch, tmp_path):
     monkeypatch.delattr("os.memfd_create", raising=False)
-    monkeypatch.setattr("tempfile.tempdir", str(tmp_path))
+    monkeypatch.setattr("tempfile.tempdir", str(tmp_path / "absent"))
 
     assert can_openssl_connect(issue_leaf(ROOT), [ROOT])
-    assert not list(tmp_path.iterdir())

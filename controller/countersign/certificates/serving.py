@@ -6,10 +6,10 @@ old certificate if the key type has changed.
 """
 
 import asyncio
+import ctypes
 import logging
 import os
 import ssl
-import tempfile
 from datetime import timedelta
 from typing import IO, Final
 
@@ -169,7 +169,7 @@ def _build_tls_context(key_pair: TlsKeyPair, client_authorities: str) -> ssl.SSL
     """Builds a TLS context that serves the key pair. Raises UnusableCertificateError."""
     context = _build_base_tls_context(client_authorities)
     # Python loads a certificate chain only from a file.
-    with _open_unnamed_file() as file:
+    with _open_file_in_memory() as file:
         file.write(key_pair.key_pem + encode_pem_bundle(key_pair.certificates))
         file.flush()
         try:
@@ -179,12 +179,13 @@ def _build_tls_context(key_pair: TlsKeyPair, client_authorities: str) -> ssl.SSL
     return context
 
 
-def _open_unnamed_file() -> IO[bytes]:
-    """In the image, this is a file in memory, because the pod's file system is read-only."""
-    if hasattr(os, "memfd_create"):
-        return os.fdopen(os.memfd_create("serving-certificate"), "wb")
-    # `make demo` can run on a Python that was built for an old glibc, such as conda-forge's.
-    return tempfile.TemporaryFile()
+def _open_file_in_memory() -> IO[bytes]:
+    """The pod's file system is read-only. Raises OSError."""
+    # Some builds of Python, such as conda-forge's, lack `os.memfd_create`.
+    descriptor = ctypes.CDLL(None).memfd_create(b"serving-certificate", 0)
+    if descriptor < 0:
+        raise OSError("the kernel created no file in memory")
+    return os.fdopen(descriptor, "wb")
 
 
 def _build_base_tls_context(client_authorities: str) -> ssl.SSLContext:
