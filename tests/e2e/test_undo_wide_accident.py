@@ -95,7 +95,7 @@ def test_listed_command_restores_all_namespaces_on_one_screen(own, folder, tmp_p
     assert not own.api.exists(theirs)
     waiting.until(lambda: "team-" not in alice.run(UNDO).text, "the row was to go", pause=2)
 
-    disks[0].wait_for("Bound", "always")
+    disks[0].wait_for("Bound", "always", "Delete")
     delete_namespaces(own, deleted[:2])
     by_names = alice.run(f"{UNDO} {' '.join(deleted[:2])} --yes")
     assert by_names.code == 0, by_names.text
