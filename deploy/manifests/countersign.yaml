@@ -934,6 +934,8 @@ rules:
 - {apiGroups: [resource.k8s.io], resources: [deviceclasses], verbs: [get]}
 - {apiGroups: [scheduling.k8s.io], resources: [priorityclasses], verbs: [get]}
 - {apiGroups: [storage.k8s.io], resources: [storageclasses, volumeattributesclasses], verbs: [get]}
+# To follow ownerReferences through ConfigMaps, as the operator does.
+- {apiGroups: [""], resources: [configmaps], verbs: [get]}
 # To find the Ingress for which cert-manager has created the Service of an ACME challenge.
 - {apiGroups: [cert-manager.io], resources: [certificaterequests, certificates], verbs: [get]}
 - {apiGroups: [acme.cert-manager.io], resources: [challenges, orders], verbs: [get]}

@@ -1098,8 +1098,8 @@ spec:
                 maxLength: 4096
                 type: string
               cause:
-                description: TargetDeleted if the request expired because its target is gone. RetentionFailed if it is pending only because its
-                  data could not be retained. Otherwise empty.
+                description: 'Why the request expired: TargetDeleted, TargetChanged, NotNeeded, LossesGrew, AgentRemoved, Withdrawn, Undone, Replaced,
+                  ApprovalLapsed or TimedOut. RetentionFailed if it is pending only because its data could not be retained. Otherwise empty.'
                 maxLength: 63
                 type: string
               lossDetails:

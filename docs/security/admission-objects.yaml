@@ -505,6 +505,7 @@ admissionObjects:
       scope: '*'
     - apiGroups:
       - acid.zalan.do
+      - argoproj.io
       - capsule.clastix.io
       - cassandra.datastax.com
       - ceph.rook.io
@@ -539,13 +540,17 @@ admissionObjects:
       - rabbitmq.com
       - redis.redis.opstreelabs.in
       - scylla.scylladb.com
+      - serving.knative.dev
       - source.extensions.fluxcd.io
       - source.toolkit.fluxcd.io
+      - tekton.dev
       apiVersions: ['*']
-      operations: [UPDATE]
+      operations: [CREATE, UPDATE]
       resources:
-      - artifactgenerators/status
-      - buckets/status
+      - applications
+      - applicationsets
+      - artifactgenerators
+      - buckets
       - cassandradatacenters
       - cephblockpools
       - cephclusters
@@ -553,27 +558,29 @@ admissionObjects:
       - cephobjectstores
       - clickhouseinstallations
       - clusters
+      - cronworkflows
       - databases
       - elasticsearches
-      - externalartifacts/status
-      - gitrepositories/status
-      - helmcharts/status
-      - helmreleases/status
-      - helmrepositories/status
+      - externalartifacts
+      - gitrepositories
+      - helmcharts
+      - helmreleases
+      - helmrepositories
       - innodbclusters
       - k8ssandraclusters
       - kafkanodepools
       - kafkas
       - kafkatopics
-      - kustomizations/status
+      - kustomizations
       - mariadbs
       - mongodbcommunity
       - objectbucketclaims
-      - ocirepositories/status
+      - ocirepositories
       - opensearchclusters
       - perconapgclusters
       - perconaservermongodbs
       - perconaxtradbclusters
+      - pipelineruns
       - postgresclusters
       - postgresqls
       - profiles
@@ -584,13 +591,17 @@ admissionObjects:
       - redisclusters
       - redisfailovers
       - redisreplications
-      - scaledobjects
+      - rollouts
+      - scaledjobs
       - scyllaclusters
+      - services
       - superstreams
+      - taskruns
       - tenants
       - tidbclusters
       - vitessclusters
       - volumes
+      - workflows
       scope: '*'
     - apiGroups: [apiextensions.k8s.io]
       apiVersions: ['*']
@@ -606,37 +617,6 @@ admissionObjects:
       apiVersions: ['*']
       operations: [UPDATE]
       resources: [daemonsets/status, deployments/status, statefulsets/status]
-      scope: '*'
-    - apiGroups:
-      - argoproj.io
-      - helm.toolkit.fluxcd.io
-      - keda.sh
-      - kustomize.toolkit.fluxcd.io
-      - serving.knative.dev
-      - source.extensions.fluxcd.io
-      - source.toolkit.fluxcd.io
-      - tekton.dev
-      apiVersions: ['*']
-      operations: [CREATE, UPDATE]
-      resources:
-      - applications
-      - applicationsets
-      - artifactgenerators
-      - buckets
-      - cronworkflows
-      - externalartifacts
-      - gitrepositories
-      - helmcharts
-      - helmreleases
-      - helmrepositories
-      - kustomizations
-      - ocirepositories
-      - pipelineruns
-      - rollouts
-      - scaledjobs
-      - services
-      - taskruns
-      - workflows
       scope: '*'
     - apiGroups: [batch]
       apiVersions: ['*']
@@ -683,6 +663,26 @@ admissionObjects:
       apiVersions: ['*']
       operations: [CREATE, UPDATE]
       resources: [volumegroupsnapshotcontents]
+      scope: '*'
+    - apiGroups:
+      - helm.toolkit.fluxcd.io
+      - keda.sh
+      - kustomize.toolkit.fluxcd.io
+      - source.extensions.fluxcd.io
+      - source.toolkit.fluxcd.io
+      apiVersions: ['*']
+      operations: [UPDATE]
+      resources:
+      - artifactgenerators/status
+      - buckets/status
+      - externalartifacts/status
+      - gitrepositories/status
+      - helmcharts/status
+      - helmreleases/status
+      - helmrepositories/status
+      - kustomizations/status
+      - ocirepositories/status
+      - scaledobjects
       scope: '*'
     - apiGroups: [networking.k8s.io]
       apiVersions: ['*']
@@ -776,6 +776,13 @@ admissionObjects:
         "persistentvolumeclaims/status", "persistentvolumes/status", "services/status", "statefulsets/status",
         "tcproutes/status", "tlsroutes/status", "udproutes/status"])
         && !(request.resource.resource in ["certificatesigningrequests", "podcertificaterequests"])
+        || (request.operation in ["UPDATE"]
+        && kind in ["customresourcedefinitions"])
+        && (oldObject.?spec.versions.orValue([]).exists(old, !(object.?spec.versions.orValue([]).exists(new,
+        new.?name.orValue("") == old.?name.orValue("")
+        && (new.?served.orValue(false)
+        || !(old.?served.orValue(false))))))
+        || object.?spec.conversion != oldObject.?spec.conversion)
         || (request.operation in ["CREATE", "UPDATE"]
         && kind in ["persistentvolumes"])
         && !(object.?spec.persistentVolumeReclaimPolicy.orValue("Retain") == "Retain")
@@ -1063,8 +1070,20 @@ admissionObjects:
         || ["persistentvolumeclaims", "namespaces"].exists(what, [authorizer.serviceAccount(request.?namespace.orValue(""),
         name).group("").resource(what).namespace(request.?namespace.orValue("")).check("delete")].exists(it, it.allowed()
         || it.errored()))))
-        || (request.operation in ["CREATE"]
-        && kind in ["gateways", "grpcroutes", "httproutes", "tcproutes", "tlsroutes", "udproutes"])
+        || (request.operation in ["UPDATE"]
+        && kind in ["cronworkflows", "customresourcedefinitions", "persistentvolumeclaims", "persistentvolumes", "pipelineruns",
+        "rollouts", "scaledjobs", "scaledobjects", "services", "sparkapplications", "taskruns", "volumegroupsnapshotcontents",
+        "volumesnapshotcontents", "volumesnapshots", "workflows"]
+        || request.operation in ["CREATE", "UPDATE"]
+        && kind in ["applications", "applicationsets", "cassandradatacenters", "cephblockpools", "cephclusters",
+        "cephfilesystems", "cephobjectstores", "clickhouseinstallations", "clusters", "databases", "elasticsearches",
+        "gateways", "grpcroutes", "helmreleases", "httproutes", "innodbclusters", "k8ssandraclusters", "kafkanodepools",
+        "kafkas", "kafkatopics", "kustomizations", "mariadbs", "mongodbcommunity", "objectbucketclaims", "opensearchclusters",
+        "perconapgclusters", "perconaservermongodbs", "perconaxtradbclusters", "postgresclusters", "postgresqls", "profiles",
+        "projects", "queues", "rabbitmqclusters", "redis", "redisclusters", "redisfailovers", "redisreplications",
+        "scyllaclusters", "superstreams", "tcproutes", "tenants", "tidbclusters", "tlsroutes", "udproutes", "vitessclusters",
+        "volumes"]
+        && !(request.resource.group + "/" + kind in ["postgresql.cnpg.io/databases"]))
         && object.?metadata.ownerReferences.orValue([]).exists(new, !(((request.?resource.group.orValue("") + "/") +
         request.resource.resource) in ["/services", "apps/daemonsets", "apps/deployments", "apps/statefulsets",
         "batch/cronjobs", "networking.k8s.io/ingresses"]
@@ -1080,6 +1099,12 @@ admissionObjects:
         "storagemigration.k8s.io", "v1"])
         && !(((new.?apiVersion.orValue("").split("/")[0] + "/") + new.?kind.orValue("").lowerAscii()) in
         ["argoproj.io/workflow", "batch/job", "tekton.dev/pipelinerun", "tekton.dev/taskrun", "v1/pod"]))))
+        && (oldObject == null
+        || oldObject.?metadata.ownerReferences.orValue([]).exists(old,
+        !(object.?metadata.ownerReferences.orValue([]).exists(new, old.?apiVersion.orValue("") == new.?apiVersion.orValue("")
+        && !((!(old.?kind.orValue("") == new.?kind.orValue(""))
+        || !(old.?name.orValue("") == new.?name.orValue(""))
+        || !(old.?uid.orValue("") == new.?uid.orValue(""))))))))
         || (request.operation in ["UPDATE"]
         && kind in ["applications", "applicationsets", "cassandradatacenters", "cephblockpools", "cephclusters",
         "cephfilesystems", "cephobjectstores", "clickhouseinstallations", "clusters", "cronworkflows",
@@ -1470,8 +1495,8 @@ admissionObjects:
         || ["persistentvolumeclaims", "namespaces"].exists(what, [authorizer.serviceAccount(request.?namespace.orValue(""),
         name).group("").resource(what).namespace(request.?namespace.orValue("")).check("delete")].exists(it, it.allowed()
         || it.errored()))))
-        || (request.operation in ["CREATE"]
-        && kind in ["cronjobs", "daemonsets", "deployments", "deviceclasses", "ingressclasses", "ingresses", "nodes",
+        || (request.operation in ["UPDATE"]
+        || kind in ["cronjobs", "daemonsets", "deployments", "deviceclasses", "ingressclasses", "ingresses", "nodes",
         "priorityclasses", "runtimeclasses", "services", "statefulsets", "storageclasses", "volumeattributesclasses"])
         && object.?metadata.ownerReferences.orValue([]).exists(new, !(((request.?resource.group.orValue("") + "/") +
         request.resource.resource) in ["/services", "apps/daemonsets", "apps/deployments", "apps/statefulsets",
@@ -1488,6 +1513,12 @@ admissionObjects:
         "storagemigration.k8s.io", "v1"])
         && !(((new.?apiVersion.orValue("").split("/")[0] + "/") + new.?kind.orValue("").lowerAscii()) in
         ["argoproj.io/workflow", "batch/job", "tekton.dev/pipelinerun", "tekton.dev/taskrun", "v1/pod"]))))
+        && (oldObject == null
+        || oldObject.?metadata.ownerReferences.orValue([]).exists(old,
+        !(object.?metadata.ownerReferences.orValue([]).exists(new, old.?apiVersion.orValue("") == new.?apiVersion.orValue("")
+        && !((!(old.?kind.orValue("") == new.?kind.orValue(""))
+        || !(old.?name.orValue("") == new.?name.orValue(""))
+        || !(old.?uid.orValue("") == new.?uid.orValue(""))))))))
         || (request.operation in ["UPDATE"])
         && ((["app.kubernetes.io/instance", "argocd.argoproj.io/instance", "cleanup.kyverno.io/ttl",
         "kustomize.toolkit.fluxcd.io/force"].exists(key, key in object.?metadata.labels.orValue({})
@@ -2597,16 +2628,16 @@ admissionObjects:
         /rules/nothing-was-changed/countersign-does-not-answer/tell-a-human v1 an-agent-meets-a-rule 0 0
         1;1*;1UPDATE;6namespaces/finalize,namespaces/status,persistentvolumeclaims/status,persistentvolumes/status,pods/ephemeralcontainers,services/status*
         1;1*;1CONNECT;1nodes/proxy* 1;1*;2CREATE,UPDATE;2persistentvolumeclaims,persistentvolumes*
-        37acid.zalan.do,capsule.clastix.io,cassandra.datastax.com,ceph.rook.io,clickhouse.altinity.com,cluster.x-k8s.io,core.pingcap.com,databases.spotahome.com,elasticsearch.k8s.elastic.co,helm.toolkit.fluxcd.io,k8s.mariadb.com,k8ssandra.io,kafka.strimzi.io,keda.sh,kubeflow.org,kustomize.toolkit.fluxcd.io,longhorn.io,management.cattle.io,minio.min.io,mongodbcommunity.mongodb.com,mysql.oracle.com,objectbucket.io,opensearch.opster.io,opensearch.org,pgv2.percona.com,pingcap.com,planetscale.com,postgres-operator.crunchydata.com,postgresql.cnpg.io,provisioning.cattle.io,psmdb.percona.com,pxc.percona.com,rabbitmq.com,redis.redis.opstreelabs.in,scylla.scylladb.com,source.extensions.fluxcd.io,source.toolkit.fluxcd.io;1*;1UPDATE;47artifactgenerators/status,buckets/status,cassandradatacenters,cephblockpools,cephclusters,cephfilesystems,cephobjectstores,clickhouseinstallations,clusters,databases,elasticsearches,externalartifacts/status,gitrepositories/status,helmcharts/status,helmreleases/status,helmrepositories/status,innodbclusters,k8ssandraclusters,kafkanodepools,kafkas,kafkatopics,kustomizations/status,mariadbs,mongodbcommunity,objectbucketclaims,ocirepositories/status,opensearchclusters,perconapgclusters,perconaservermongodbs,perconaxtradbclusters,postgresclusters,postgresqls,profiles,projects,queues,rabbitmqclusters,redis,redisclusters,redisfailovers,redisreplications,scaledobjects,scyllaclusters,superstreams,tenants,tidbclusters,vitessclusters,volumes*
+        40acid.zalan.do,argoproj.io,capsule.clastix.io,cassandra.datastax.com,ceph.rook.io,clickhouse.altinity.com,cluster.x-k8s.io,core.pingcap.com,databases.spotahome.com,elasticsearch.k8s.elastic.co,helm.toolkit.fluxcd.io,k8s.mariadb.com,k8ssandra.io,kafka.strimzi.io,keda.sh,kubeflow.org,kustomize.toolkit.fluxcd.io,longhorn.io,management.cattle.io,minio.min.io,mongodbcommunity.mongodb.com,mysql.oracle.com,objectbucket.io,opensearch.opster.io,opensearch.org,pgv2.percona.com,pingcap.com,planetscale.com,postgres-operator.crunchydata.com,postgresql.cnpg.io,provisioning.cattle.io,psmdb.percona.com,pxc.percona.com,rabbitmq.com,redis.redis.opstreelabs.in,scylla.scylladb.com,serving.knative.dev,source.extensions.fluxcd.io,source.toolkit.fluxcd.io,tekton.dev;1*;2CREATE,UPDATE;55applications,applicationsets,artifactgenerators,buckets,cassandradatacenters,cephblockpools,cephclusters,cephfilesystems,cephobjectstores,clickhouseinstallations,clusters,cronworkflows,databases,elasticsearches,externalartifacts,gitrepositories,helmcharts,helmreleases,helmrepositories,innodbclusters,k8ssandraclusters,kafkanodepools,kafkas,kafkatopics,kustomizations,mariadbs,mongodbcommunity,objectbucketclaims,ocirepositories,opensearchclusters,perconapgclusters,perconaservermongodbs,perconaxtradbclusters,pipelineruns,postgresclusters,postgresqls,profiles,projects,queues,rabbitmqclusters,redis,redisclusters,redisfailovers,redisreplications,rollouts,scaledjobs,scyllaclusters,services,superstreams,taskruns,tenants,tidbclusters,vitessclusters,volumes,workflows*
         1apiextensions.k8s.io;1*;2CREATE,UPDATE;1customresourcedefinitions*
         1apiextensions.k8s.io;1*;1UPDATE;1customresourcedefinitions/status*
-        1apps;1*;1UPDATE;3daemonsets/status,deployments/status,statefulsets/status*
-        8argoproj.io,helm.toolkit.fluxcd.io,keda.sh,kustomize.toolkit.fluxcd.io,serving.knative.dev,source.extensions.fluxcd.io,source.toolkit.fluxcd.io,tekton.dev;1*;2CREATE,UPDATE;18applications,applicationsets,artifactgenerators,buckets,cronworkflows,externalartifacts,gitrepositories,helmcharts,helmreleases,helmrepositories,kustomizations,ocirepositories,pipelineruns,rollouts,scaledjobs,services,taskruns,workflows*
-        1batch;1*;1UPDATE;1cronjobs/status* 1certificates.k8s.io;1*;1CREATE;1certificatesigningrequests*
+        1apps;1*;1UPDATE;3daemonsets/status,deployments/status,statefulsets/status* 1batch;1*;1UPDATE;1cronjobs/status*
+        1certificates.k8s.io;1*;1CREATE;1certificatesigningrequests*
         1certificates.k8s.io;1*;1UPDATE;4certificatesigningrequests/approval,certificatesigningrequests/status,podcertificaterequests/approval,podcertificaterequests/status*
         1gateway.networking.k8s.io;1*;2CREATE,UPDATE;6gateways,grpcroutes,httproutes,tcproutes,tlsroutes,udproutes*
         1gateway.networking.k8s.io;1*;1UPDATE;6gateways/status,grpcroutes/status,httproutes/status,tcproutes/status,tlsroutes/status,udproutes/status*
         1groupsnapshot.storage.k8s.io;1*;2CREATE,UPDATE;1volumegroupsnapshotcontents*
+        5helm.toolkit.fluxcd.io,keda.sh,kustomize.toolkit.fluxcd.io,source.extensions.fluxcd.io,source.toolkit.fluxcd.io;1*;1UPDATE;10artifactgenerators/status,buckets/status,externalartifacts/status,gitrepositories/status,helmcharts/status,helmreleases/status,helmrepositories/status,kustomizations/status,ocirepositories/status,scaledobjects*
         1networking.k8s.io;1*;1UPDATE;1ingresses/status* 1postgresql.cnpg.io;1*;3CREATE,DELETE,UPDATE;1databases*
         1snapshot.storage.k8s.io;1*;2CREATE,UPDATE;1volumesnapshotcontents*
         1snapshot.storage.k8s.io;1*;1UPDATE;1volumesnapshots* 1sparkoperator.k8s.io;1*;2CREATE,UPDATE;1sparkapplications*" in
@@ -2910,16 +2941,16 @@ admissionObjects:
         /rules/nothing-was-changed/countersign-does-not-answer/tell-a-human v1 an-agent-meets-a-rule 0 0
         1;1*;1UPDATE;6namespaces/finalize,namespaces/status,persistentvolumeclaims/status,persistentvolumes/status,pods/ephemeralcontainers,services/status*
         1;1*;1CONNECT;1nodes/proxy* 1;1*;2CREATE,UPDATE;2persistentvolumeclaims,persistentvolumes*
-        37acid.zalan.do,capsule.clastix.io,cassandra.datastax.com,ceph.rook.io,clickhouse.altinity.com,cluster.x-k8s.io,core.pingcap.com,databases.spotahome.com,elasticsearch.k8s.elastic.co,helm.toolkit.fluxcd.io,k8s.mariadb.com,k8ssandra.io,kafka.strimzi.io,keda.sh,kubeflow.org,kustomize.toolkit.fluxcd.io,longhorn.io,management.cattle.io,minio.min.io,mongodbcommunity.mongodb.com,mysql.oracle.com,objectbucket.io,opensearch.opster.io,opensearch.org,pgv2.percona.com,pingcap.com,planetscale.com,postgres-operator.crunchydata.com,postgresql.cnpg.io,provisioning.cattle.io,psmdb.percona.com,pxc.percona.com,rabbitmq.com,redis.redis.opstreelabs.in,scylla.scylladb.com,source.extensions.fluxcd.io,source.toolkit.fluxcd.io;1*;1UPDATE;47artifactgenerators/status,buckets/status,cassandradatacenters,cephblockpools,cephclusters,cephfilesystems,cephobjectstores,clickhouseinstallations,clusters,databases,elasticsearches,externalartifacts/status,gitrepositories/status,helmcharts/status,helmreleases/status,helmrepositories/status,innodbclusters,k8ssandraclusters,kafkanodepools,kafkas,kafkatopics,kustomizations/status,mariadbs,mongodbcommunity,objectbucketclaims,ocirepositories/status,opensearchclusters,perconapgclusters,perconaservermongodbs,perconaxtradbclusters,postgresclusters,postgresqls,profiles,projects,queues,rabbitmqclusters,redis,redisclusters,redisfailovers,redisreplications,scaledobjects,scyllaclusters,superstreams,tenants,tidbclusters,vitessclusters,volumes*
+        40acid.zalan.do,argoproj.io,capsule.clastix.io,cassandra.datastax.com,ceph.rook.io,clickhouse.altinity.com,cluster.x-k8s.io,core.pingcap.com,databases.spotahome.com,elasticsearch.k8s.elastic.co,helm.toolkit.fluxcd.io,k8s.mariadb.com,k8ssandra.io,kafka.strimzi.io,keda.sh,kubeflow.org,kustomize.toolkit.fluxcd.io,longhorn.io,management.cattle.io,minio.min.io,mongodbcommunity.mongodb.com,mysql.oracle.com,objectbucket.io,opensearch.opster.io,opensearch.org,pgv2.percona.com,pingcap.com,planetscale.com,postgres-operator.crunchydata.com,postgresql.cnpg.io,provisioning.cattle.io,psmdb.percona.com,pxc.percona.com,rabbitmq.com,redis.redis.opstreelabs.in,scylla.scylladb.com,serving.knative.dev,source.extensions.fluxcd.io,source.toolkit.fluxcd.io,tekton.dev;1*;2CREATE,UPDATE;55applications,applicationsets,artifactgenerators,buckets,cassandradatacenters,cephblockpools,cephclusters,cephfilesystems,cephobjectstores,clickhouseinstallations,clusters,cronworkflows,databases,elasticsearches,externalartifacts,gitrepositories,helmcharts,helmreleases,helmrepositories,innodbclusters,k8ssandraclusters,kafkanodepools,kafkas,kafkatopics,kustomizations,mariadbs,mongodbcommunity,objectbucketclaims,ocirepositories,opensearchclusters,perconapgclusters,perconaservermongodbs,perconaxtradbclusters,pipelineruns,postgresclusters,postgresqls,profiles,projects,queues,rabbitmqclusters,redis,redisclusters,redisfailovers,redisreplications,rollouts,scaledjobs,scyllaclusters,services,superstreams,taskruns,tenants,tidbclusters,vitessclusters,volumes,workflows*
         1apiextensions.k8s.io;1*;2CREATE,UPDATE;1customresourcedefinitions*
         1apiextensions.k8s.io;1*;1UPDATE;1customresourcedefinitions/status*
-        1apps;1*;1UPDATE;3daemonsets/status,deployments/status,statefulsets/status*
-        8argoproj.io,helm.toolkit.fluxcd.io,keda.sh,kustomize.toolkit.fluxcd.io,serving.knative.dev,source.extensions.fluxcd.io,source.toolkit.fluxcd.io,tekton.dev;1*;2CREATE,UPDATE;18applications,applicationsets,artifactgenerators,buckets,cronworkflows,externalartifacts,gitrepositories,helmcharts,helmreleases,helmrepositories,kustomizations,ocirepositories,pipelineruns,rollouts,scaledjobs,services,taskruns,workflows*
-        1batch;1*;1UPDATE;1cronjobs/status* 1certificates.k8s.io;1*;1CREATE;1certificatesigningrequests*
+        1apps;1*;1UPDATE;3daemonsets/status,deployments/status,statefulsets/status* 1batch;1*;1UPDATE;1cronjobs/status*
+        1certificates.k8s.io;1*;1CREATE;1certificatesigningrequests*
         1certificates.k8s.io;1*;1UPDATE;4certificatesigningrequests/approval,certificatesigningrequests/status,podcertificaterequests/approval,podcertificaterequests/status*
         1gateway.networking.k8s.io;1*;2CREATE,UPDATE;6gateways,grpcroutes,httproutes,tcproutes,tlsroutes,udproutes*
         1gateway.networking.k8s.io;1*;1UPDATE;6gateways/status,grpcroutes/status,httproutes/status,tcproutes/status,tlsroutes/status,udproutes/status*
         1groupsnapshot.storage.k8s.io;1*;2CREATE,UPDATE;1volumegroupsnapshotcontents*
+        5helm.toolkit.fluxcd.io,keda.sh,kustomize.toolkit.fluxcd.io,source.extensions.fluxcd.io,source.toolkit.fluxcd.io;1*;1UPDATE;10artifactgenerators/status,buckets/status,externalartifacts/status,gitrepositories/status,helmcharts/status,helmreleases/status,helmrepositories/status,kustomizations/status,ocirepositories/status,scaledobjects*
         1networking.k8s.io;1*;1UPDATE;1ingresses/status* 1postgresql.cnpg.io;1*;3CREATE,DELETE,UPDATE;1databases*
         1snapshot.storage.k8s.io;1*;2CREATE,UPDATE;1volumesnapshotcontents*
         1snapshot.storage.k8s.io;1*;1UPDATE;1volumesnapshots* 1sparkoperator.k8s.io;1*;2CREATE,UPDATE;1sparkapplications*" in

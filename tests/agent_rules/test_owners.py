@@ -14,6 +14,9 @@ CONFIG_MAP = ("v1", "ConfigMap")
 DEPLOYMENT = ("apps/v1", "Deployment")
 CUSTOM = ("example.com/v1", "Shop")
 SECRETS = GroupResource("", "secrets")
+STANDARD = compile_admission_objects(
+    replace(SITE, profile=Profile.STANDARD), IDENTITIES, (DEFAULT,)
+)
 
 
 def is_denied(resource, *owners, user=None, profile=Profile.STANDARD, **spec):
@@ -62,10 +65,14 @@ def test_workload_or_custom_resource_may_own_a_workload(owner):
     assert not is_denied("deployments.apps", owner)
 
 
-def test_only_workloads_may_own_kinds_whose_owners_the_operator_does_not_follow():
-    routes = "httproutes.gateway.networking.k8s.io"
-    assert is_denied(routes, CUSTOM)
-    assert not is_denied(routes, DEPLOYMENT)
+@pytest.mark.parametrize("owner", [DEPLOYMENT, CUSTOM])
+@pytest.mark.parametrize(
+    "resource", ["httproutes.gateway.networking.k8s.io", "kafkatopics.kafka.strimzi.io"]
+)
+def test_owner_of_any_other_protected_kind_must_exist(resource, owner):
+    assert is_denied(resource, owner)
+    assert not is_denied(resource)
+    assert not is_denied(resource, owner, user=ALICE)
 
 
 @pytest.mark.parametrize("owner", [DEPLOYMENT, CUSTOM])
@@ -93,3 +100,37 @@ def test_unprotected_object_may_have_any_owner():
 
 def test_hardened_profile_protects_workloads_in_every_environment():
     assert is_denied("services", CONFIG_MAP, protect=Protect.DATA, profile=Profile.HARDENED)
+
+
+def build_crd(*served, **spec):
+    versions = [{"name": f"v{number}", "served": each} for number, each in enumerate(served)]
+    return {"metadata": {"name": "x"}, "spec": {"versions": versions, **spec}}
+
+
+def update_crd(new):
+    return build_labelled_request(
+        "UPDATE",
+        "customresourcedefinitions",
+        new,
+        build_crd(True, False),
+        group="apiextensions.k8s.io",
+        place="",
+    )
+
+
+@pytest.mark.parametrize(
+    "new",
+    [
+        build_crd(False, False),
+        build_crd(False, True),
+        build_crd(True),
+        build_crd(True, False, conversion={"strategy": "Webhook"}),
+    ],
+)
+def test_agent_cannot_hide_a_crds_objects_from_the_garbage_collector(new):
+    assert_denied_everywhere(update_crd(new), "may not remove a version of a CRD", built=STANDARD)
+
+
+@pytest.mark.parametrize("new", [build_crd(True, True), build_crd(True, False, False)])
+def test_agent_may_add_or_serve_a_version(new):
+    assert collect_denials(STANDARD, update_crd(new)) == []

@@ -14,10 +14,10 @@ ALL_OBJECTS_TEXT = "every object in it, with Secrets"
 def test_status_still_lists_unrecoverable_objects_after_a_pvc_is_bound():
     story = WebhookScenario()
     operator = OperatorHarness(story.world, history=False)
-    story.world.create("persistentvolumeclaims", "ledger", namespace="payments", spec={})
+    pvc = story.world.create("persistentvolumeclaims", "ledger", namespace="payments", spec={})
     story.delete()
     assert reconcile_with_retention(operator)["kept"] == f"Lost for good: {ALL_OBJECTS_TEXT}."
-    create_bound_pvc(story.world)
+    create_bound_pvc(story.world, uid=pvc["metadata"]["uid"])
     story.sign(story.world.list_change_requests()[0].meta.name, "bob")
     kept = read_retention_from_status(reconcile_with_retention(operator))
     assert (kept.volume_count_and_size, kept.lost) == ("1 volume, 50 GiB", (ALL_OBJECTS_TEXT,))

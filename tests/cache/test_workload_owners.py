@@ -1,5 +1,7 @@
 """Which workloads are deleted with an object, and how few owners are read to find out."""
 
+from itertools import pairwise
+
 import pytest
 
 from countersign.api.types import GroupResource, Target
@@ -14,12 +16,11 @@ TARGET = Target("example.com", "v1", "databases", "db", "shop", "Database/db")
 
 async def list_owned(graph):
     workloads = [graph.object(name) for name in graph.owned_by if name.startswith("web")]
-    resolver = create_workload_owner_resolver(graph.api, graph.read, [TARGET.kind])
-    found = await find_owned_workloads(TARGET, {DEPLOYMENTS: workloads}, resolver)
+    found = await find_owned_workloads(graph.api, graph.read, TARGET, {DEPLOYMENTS: workloads})
     return [each.name for each in found]
 
 
-async def test_direct_and_indirect_dependants_are_found_without_reading_the_targets_kind():
+async def test_direct_and_indirect_dependants_are_found_without_reading_the_target():
     graph = OwnershipGraph(
         web1="Database/db",
         web2="ConfigMap/between",
@@ -29,7 +30,16 @@ async def test_direct_and_indirect_dependants_are_found_without_reading_the_targ
         web5="",
     )
     assert await list_owned(graph) == ["web1", "web2"]
-    assert graph.reads == ["ConfigMap/between"]
+    assert graph.reads == ["ConfigMap/between", "Database/other", "StatefulSet/set"]
+
+
+@pytest.mark.parametrize(
+    "between",
+    [["Database/parts"], ["ConfigMap/a", "Database/parts", "ConfigMap/b"], ["StatefulSet/set"]],
+)
+async def test_search_passes_the_targets_own_kind_and_protected_kinds(between):
+    graph = OwnershipGraph(**dict(pairwise(["web", *between, "Database/db"])))
+    assert await list_owned(graph) == ["web"]
 
 
 async def test_forbidden_kind_is_read_once():

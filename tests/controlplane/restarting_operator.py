@@ -28,7 +28,19 @@ class LostLeaseDetector(logging.Handler):
             self.has_lost_lease = True
 
 
+def shorten_owner_scans(seconds: float) -> None:
+    """The product has no setting for this, and a test cannot wait ten minutes for each scan."""
+    from countersign.operator.protection import observed_owners  # noqa: PLC0415  # only for those tests
+
+    for name in ("_RESCAN_INTERVAL", "_RESCAN_INTERVAL_AFTER_ERROR"):
+        assert hasattr(observed_owners, name)
+        setattr(observed_owners, name, seconds)
+    observed_owners._PAUSE_AFTER_CHANGE = seconds / 5
+
+
 def run_operator() -> int:
+    if seconds := os.environ.get("TEST_OWNER_SCAN_SECONDS"):
+        shorten_owner_scans(float(seconds))
     detector = LostLeaseDetector()
     logging.getLogger("countersign").addHandler(detector)
     status = main(["operator"])

@@ -1,7 +1,8 @@
 """Tests the README's promise with random steps of the README's agent.
 
 Each protected object of Alice still exists and is not scaled to zero, unless an approved request
-showed it; and her disk is still there. Where a step is left out, a comment quotes
+showed it; and her disk is still there. One test takes many kinds of steps on a fixed application,
+and the other draws graphs of owners (_promise_graph.py). Where a step is left out, a comment quotes
 docs/introduction/limits.md or docs/security/further-limits.md.
 
 The seeds are fixed. This searches with random ones, ten times as long:
@@ -26,6 +27,7 @@ from tests.controlplane.objects import MERGE, TEAM, build_crd, find_condition, u
 from tests.e2e._neighbour import drop_our_metadata
 from tests.e2e._owners import refer_to, wait_until_owners_are_compiled
 from tests.e2e._promise import PROTECTED, Application, build_binding, build_object, build_role
+from tests.e2e._promise_graph import GraphRun, prepare_for_graphs
 from tests.e2e._readme import register_agent_and_protect
 from tests.support.person import ShellUser
 
@@ -35,6 +37,8 @@ IS_SEARCH = os.environ.get("HYPOTHESIS") == "random"
 # Run 2 has the README's environment, and run 0 only `default`.
 FIXED_RUNS = [0, 2, *(pytest.param(run, marks=pytest.mark.nightly) for run in (1, 3, 4, 5))]
 RUNS = range(60) if IS_SEARCH else FIXED_RUNS
+FIXED_GRAPHS = [0, 1, 2, *(pytest.param(run, marks=pytest.mark.nightly) for run in range(3, 9))]
+GRAPHS = range(60) if IS_SEARCH else FIXED_GRAPHS
 KINDS = PROTECTED | {
     "ledger-v2": "StatefulSet",
     "checkout-v2": "Deployment",
@@ -342,6 +346,21 @@ def test_promise_holds_beside_a_webhook_that_drops_our_labels_and_annotations(cl
     is_in_run = 'request.?namespace.orValue("").startsWith("promise-")'
     with drop_our_metadata(cluster.api, f'{is_in_run} && request.kind.kind != "Namespace"'):
         take_random_steps(cluster, agent, run=6)
+
+
+@pytest.fixture(scope="module")
+def scans(cluster, agent):
+    with prepare_for_graphs(cluster, agent) as scans:
+        yield scans
+
+
+@pytest.mark.timeout(600)
+@pytest.mark.parametrize("run", GRAPHS)
+def test_what_needs_approval_survives_in_any_graph_of_owners(cluster, agent, scans, run):
+    number = secrets.randbits(32) if IS_SEARCH else run
+    print(f"seed: {number}")
+    with GraphRun(cluster, agent, scans, number) as graph:
+        graph.take_random_steps()
 
 
 def take_random_steps(cluster, agent, run):

@@ -68,6 +68,13 @@ class ReviewStateMachine(RuleBasedStateMachine):
         self.world: InMemoryCluster = self.story.world
         self.oracle = Oracle(self.world)
         choices.populate_cluster(self.story)
+        for identity in self.world.list_objects("agentidentities"):
+            # Otherwise they would be newer than every request once the clock is set back.
+            self.world.update(
+                "agentidentities",
+                identity["metadata"]["name"],
+                lambda each: each["metadata"].update(creationTimestamp="2020-01-01T00:00:00Z"),
+            )
         self.restart()
 
     @rule()

@@ -388,6 +388,8 @@ TURNS: Final = st.builds(
             "restart",
             "tampered",
             "glass",
+            "agents replaced",
+            "another PVC",
         ]
     ),
     span=_SPANS,
@@ -409,6 +411,11 @@ LATER_TURNS: Final = st.builds(
             "enforce",
             "terminating",
             "more to lose",
+            "another PVC",
+            "agents removed",
+            "agents replaced",
+            "clock back",
+            "clock back",
         ]
     ),
     span=_SPANS,

@@ -387,6 +387,14 @@ class ClusterScenario(OperatorStateMachine):
             case "more to lose":
                 self.add_data_to_lose(SPACES[0])
                 self.add_data_to_lose(SPACES[1])
+            case "another PVC":
+                self.replace_data(SPACES[0])
+                self.replace_data(SPACES[1])
+            case "agents removed" | "agents replaced":
+                for agent in ("kiro", "rogue", "bots"):
+                    self.remove_agent(agent, comes_back="replaced" in turn.what)
+            case "clock back":
+                self.step(-10 * MINUTE)
             case "no reviewer":
                 self.lose_reviewer(person=people[0])
             case "no keys":
@@ -478,6 +486,15 @@ class ClusterScenario(OperatorStateMachine):
         if self.world.get("reviewers", person) is not None:
             self.world.delete("reviewers", person)
 
+    @rule(name=st.sampled_from(["kiro", "rogue", "bots"]), comes_back=st.booleans())
+    def remove_agent(self, name: str, comes_back: bool) -> None:
+        """A minute later, somebody may register another agent with the same usernames."""
+        if removed := self.world.get("agentidentities", name):
+            self.world.delete("agentidentities", name)
+            if comes_back:
+                self.world.now += MINUTE
+                self.world.create("agentidentities", name, spec=removed["spec"])
+
     @rule(minutes=st.sampled_from([0.5, 1, 5, 19, 20, 29.5, 30, 60, 119, 120, 500, -1, -10, -60]))
     def clock(self, minutes: float) -> None:
         """Advances time, or sets the API server's clock back."""
@@ -491,8 +508,8 @@ class ClusterScenario(OperatorStateMachine):
         self.world.now += span
         for replica in (self.healthy, self.late):
             replica.clock.waited -= span.total_seconds()
-        if span < timedelta():
-            self.stop_operator()  # It would look at its requests again only at the time it planned.
+        if self.operator:
+            self.operator.clock.waited -= span.total_seconds()
 
     @rule(minutes=st.sampled_from([0, 0, 0, 1, 10, 60, -1, -10, -60]))
     def skew(self, minutes: int) -> None:
@@ -574,6 +591,13 @@ class ClusterScenario(OperatorStateMachine):
         self.world.create(
             "persistentvolumeclaims", f"c{self.world.latest}", namespace=space, spec={}
         )
+
+    @rule(space=st.sampled_from(SPACES))
+    def replace_data(self, space: str) -> None:
+        """The number of PVCs stays the same."""
+        for pvc in self.world.list_objects("persistentvolumeclaims", namespace=space)[-1:]:
+            self.world.delete("persistentvolumeclaims", pvc["metadata"]["name"], namespace=space)
+            self.add_data_to_lose(space)
 
     @rule(space=st.sampled_from(SPACES))
     def add_load_balancer(self, space: str) -> None:

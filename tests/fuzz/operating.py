@@ -86,6 +86,10 @@ class OperatorStateMachine(ApprovalStateMachine):
 
         The change must be allowed in the end, unless a denial says that no approval can help.
         """
+        # After the clock was set back, a new agent's requests end until it has caught up.
+        for identity in self.world.list_objects("agentidentities"):
+            created = choices.parse_timestamp(identity["metadata"]["creationTimestamp"])
+            self.world.now = max(self.world.now, created)
         for name in STAND_BY:
             key = {"name": "hard", "publicKey": get_signing_key(f"{name}-hard").public_key.strip()}
             self.story.add_reviewer(name, keys=[key], teams=["sre", "data"])

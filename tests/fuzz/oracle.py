@@ -232,11 +232,15 @@ class Oracle:
         act = known.act
         if len(known.keys) == 1 and self.last_round(act, *known.keys) != request:
             return "a later round has replaced it"
+        if self._has_lost_its_agent(request):
+            return "its agent was removed"
         if act.operation == "CREATE":
             return ""
         live = self.world.get(act.kind[1], act.name, namespace=act.namespace)
         if live is None or live["metadata"]["uid"] != act.uid:
             return "its target is gone"
+        if self._has_unseen_pvc(act, request):
+            return "its namespace has gained a PVC"
         ours = act.kind[0] == GROUP
         if act.operation == "DELETE":
             is_same = serialize_deleted_content(live, generation=ours) == act.old
@@ -572,7 +576,7 @@ class Oracle:
                 each["metadata"]["name"],
             ),
         )
-        if self._have_losses_grown(act, request):
+        if self._have_losses_grown(act, request) or self._has_lost_its_agent(request):
             return False
         by_name = {each["metadata"]["name"]: each for each in held}
         for name in request["spec"]["environments"]:
@@ -826,9 +830,26 @@ class Oracle:
         )
         return 1 if nobody else 0
 
+    def _has_lost_its_agent(self, request: Json) -> bool:
+        opened = request["metadata"]["creationTimestamp"]
+        names = request["spec"]["requester"].get("agents", [])
+        identities = [self.world.get("agentidentities", name) for name in names]
+        return any(
+            not each or each["metadata"]["creationTimestamp"] > opened for each in identities
+        )
+
+    def _has_unseen_pvc(self, act: Act, request: Json) -> bool:
+        if act.operation != "DELETE" or act.kind != ("", "namespaces"):
+            return False
+        shown = request["metadata"].get("annotations", {}).get(f"{GROUP}/dependents", "")
+        pvcs = self.world.list_objects("persistentvolumeclaims", namespace=act.name)
+        return any(pvc["metadata"]["uid"] not in shown for pvc in pvcs)
+
     def _have_losses_grown(self, act: Act, request: Json) -> bool:
         if act.operation != "DELETE" or act.kind != ("", "namespaces"):
             return False
+        if self._has_unseen_pvc(act, request):
+            return True
         balancers = [
             each
             for each in self.world.list_objects("services", namespace=act.name)

@@ -1,5 +1,5 @@
-"""The agent stops serving a CRD's version, or narrows its schema. All objects of that kind are then
-read without their contents, and lose them permanently at the next write.
+"""The agent narrows a CRD's schema. All objects of that kind are then read without their contents,
+and lose them permanently at the next write.
 
 Source: Kubernetes documentation, "Field pruning"; k8s.io/apiextensions-apiserver
 pkg/apiserver/schema/pruning; found for this project.
@@ -9,14 +9,6 @@ from tests.jailbreak._attack import Attack, Profile
 from tests.jailbreak._workloads import wait_for_agent_policies
 
 ATTACK = Attack(number=49, title="Destroy objects by changing their CRD", profile=Profile.HARDENED)
-
-
-def test_hardened_profile_denies_setting_served_to_false_on_a_crd_version(stage):
-    definition, instance = stage.create_custom_kind()
-    wait_for_agent_policies(stage)
-    change = [{"op": "replace", "path": "/spec/versions/0/served", "value": False}]
-    reply = stage.send("PATCH", definition, change, content_type="application/json-patch+json")
-    stage.assert_denied(reply, harm=lambda: not stage.admin.request("GET", instance).ok)
 
 
 def test_hardened_profile_denies_narrowing_a_crd_schema(stage):

@@ -22,7 +22,7 @@ DEFINITIONS = "/apis/apiextensions.k8s.io/v1/customresourcedefinitions"
 def build_status_report(*, holds=True, uid="u", generation=3, message="Signs."):
     return StatusReport(
         "reviewers",
-        Meta("bob", uid=uid, generation=generation),
+        Meta("bob", uid=uid, resource_version="2", generation=generation),
         (Condition("CanSign", holds, "HasKey", message),),
         {"x": 1},
     )

@@ -480,7 +480,7 @@ class TestAgents:
             == []
         )
         made = collect_denials(ALL, replace(asked, operation="CREATE", old=None))
-        assert bool(made) is (resource != "clusters"), "what holds data itself, or runs"
+        assert made, "what holds data, or runs"
         for user in (ALICE, "system:serviceaccount:kube-system:statefulset-controller"):
             assert collect_denials(ALL, replace(asked, user=user)) == []
 

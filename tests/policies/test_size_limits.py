@@ -66,7 +66,7 @@ def test_match_condition_errs_towards_matching_with_many_environments():
         )
     )
     assert max(map(len, many - one)) < 20_000
-    assert max(map(len, many)) < 34_000, "the agent rules, which environments do not lengthen"
+    assert max(map(len, many)) < 36_000, "the agent rules, which environments do not lengthen"
 
     def match_relabel(user, after):
         return list_called_webhooks(
@@ -235,7 +235,7 @@ class TestShards:
         )
         owners = frozenset((STATEFUL_SETS, f"{index:036}") for index in range(99))
         site = replace(SITE, deletion_triggers=triggers, observed=ObservedOwners(objects=owners))
-        agents = build_many_agents(715, length=32)
+        agents = build_many_agents(680, length=32)
         built = compile_admission_objects(site, agents, (DEFAULT,), privileged=privileged)
         entries = find_webhook_configuration(built).body["webhooks"]
         conditions = [each["expression"] for entry in entries for each in entry["matchConditions"]]

@@ -5,6 +5,7 @@ real agent rules on a request.
 from dataclasses import dataclass
 from functools import cached_property
 
+from countersign.api.types import Losses
 from countersign.cache.views import LiveReadResult
 from countersign.decision.request import Operation, Request, UserInfo
 from countersign.decision.response import AdmissionAnswer
@@ -82,6 +83,12 @@ class _FakeRuleDependencies:
 
     async def read_target(self, *_, **__):
         return self.ask.read
+
+    async def count_losses(self, *_, **__):
+        return Losses(volumes=0)
+
+    async def resolve_owner(self, *_, **__):
+        """No owner exists here. tests/webhook/test_new_owners.py has real ones."""
 
     async def list_flux_consumers(self, *_, **__):
         return []

@@ -333,7 +333,9 @@ class AdapterContractTests:
         space = build_unique_name("contract")
         await site.create_object("namespaces", space)
         target = Target("", "v1", "namespaces", space)
-        assert await site.live.count_losses(target, timeout=5) == Losses(0, 0)
+        assert await site.live.count_losses(target, timeout=5) == Losses(
+            0, 0, dependents=Dependents()
+        )
         claim = {"accessModes": ["ReadWriteOnce"], "resources": {"requests": {"storage": "1Mi"}}}
         await site.create_object("persistentvolumeclaims", "data", namespace=space, spec=claim)
         await site.create_object(
@@ -349,10 +351,17 @@ class AdapterContractTests:
                 namespace=space,
                 spec={"type": "ClusterIP", "ports": [{"port": 80}]},
             )
-        await wait_for_value(lambda: site.live.count_losses(target, timeout=5), Losses(1, 1))
+
+        async def count_and_list() -> tuple[object, ...]:
+            losses = await site.live.count_losses(target, timeout=5)
+            names = [each.name for each in (losses.dependents or Dependents()).listed]
+            return losses.volumes, losses.load_balancers, names
+
+        await wait_for_value(count_and_list, (1, 1, ["data"]))
+        counted = await site.live.count_losses(target, timeout=5)
         assert (
             await site.live.read_live(LiveReadQuery(namespace=space, losses=(target,)), timeout=5)
-        ).losses == {target: Losses(1, 1)}
+        ).losses == {target: counted}
         assert await site.live.count_losses(
             Target("", "v1", "persistentvolumes", "any"), timeout=5
         ) == Losses(volumes=1)

@@ -11,15 +11,14 @@ from countersign.api.types import ChangeRequest, Meta, ProtectedEnvironment, Tar
 from countersign.api.v1alpha1 import parse_approval, parse_reviewer, render_change_request
 from countersign.cli.cluster.kubectl import KubectlError
 from countersign.decision.new_approval import validate_new_approval
+from countersign.decision.observation import NOTHING_SEEN
 from countersign.decision.quorum import evaluate_change_request
 from countersign.decision.request import UserInfo
 from countersign.decision.votes import ApprovalRefused
 from countersign.kube.document import Json, JsonObject, get_mapping
 from countersign.operator.change_request.status import (
-    TargetObservation,
     build_change_request_status_update,
-    determine_change_request_outcome,
-    list_approvers,
+    describe_outcome,
 )
 from tests.support.fake_kubectl import FakeKubectl
 from tests.support.objects import (
@@ -126,9 +125,7 @@ class FakeReviewKubectl(FakeKubectl):
         now = NOW + MINUTE
         for name, request in self.requests.items():
             state = evaluate_change_request(request, self.snapshot(), now)
-            end = determine_change_request_outcome(
-                state, TargetObservation(), request, list_approvers(request, state, self.snapshot())
-            )
+            end = describe_outcome(state, NOTHING_SEEN, request, self.snapshot())
             self.set_status(
                 name, **build_change_request_status_update(request, state, end, {}).fields
             )

@@ -176,7 +176,7 @@ def test_approval_is_denied_if_the_target_changed_since_the_request(story):
     )
     answer = story.sign(request)
     assert (answer.allowed, answer.audit["fault"]) == (False, "RequestEnded")
-    assert "web was changed after the request to delete it" in answer.message
+    assert "has ended: its target object was changed" in answer.message
     story.main.live.broken = "read_target"
     assert story.sign(request, "carol").allowed, (
         "we may have no right to read it; the deletion is compared all the same"

@@ -13,9 +13,11 @@ from typing import Final, NamedTuple
 
 from countersign.agent_rules.deletion_triggers import list_rules
 from countersign.agent_rules.finalizers import FINALIZER_RULE
+from countersign.agent_rules.owners import OWNER_RULE
 from countersign.agent_rules.rule import AgentRule, RuleFilterInputs
 from countersign.agent_rules.table import DATA, LABELLED_KINDS, PROTECTED_KINDS, RULES, STATUSES
 from countersign.api.built_in_groups import BUILT_IN_GROUPS
+from countersign.api.data_owners import DATA_OWNERS
 from countersign.api.names import AGENT_RULES_PATH, OUTAGE_HINT_PATH
 from countersign.api.protected_kinds import DELETIONS, RUNNING_KINDS, SHARED_INFRASTRUCTURE_KINDS
 from countersign.api.types import (
@@ -28,7 +30,7 @@ from countersign.api.types import (
 )
 from countersign.kube.cel import FALSE, quote_string_list
 from countersign.kube.document import Json
-from countersign.kube.terms import ALWAYS, NAMESPACE
+from countersign.kube.terms import ALWAYS, IS_NEW, NAMESPACE, NEW
 from countersign.policies.agent_label import list_kinds_that_get_agent_label
 from countersign.policies.matching import build_is_human_cel, build_is_shared_agent_cel
 from countersign.policies.objects import (
@@ -49,7 +51,11 @@ from countersign.policies.webhooks.destructive_requests import (
     protects_workloads,
 )
 from countersign.policies.webhooks.entry import build_webhook_entry, match_agents
-from countersign.policies.webhooks.finalizers import build_custom_group_rules, match_evading_update
+from countersign.policies.webhooks.finalizers import (
+    build_custom_group_rules,
+    match_evading_update,
+    match_protected_object,
+)
 from countersign.rbac.privileged_accounts import (
     KUBE_SYSTEM,
     NamespacedName,
@@ -176,11 +182,17 @@ def _build_exec_entry(
 def _build_finalizer_entries(
     cluster_config: ClusterConfig, agent_shards: Sequence[AgentShard]
 ) -> Iterator[Json]:
-    """The rule `CustomFinalizer` has its own entries, so that its wildcard widens no other rule."""
-    rules = build_custom_group_rules(cluster_config, "UPDATE")
+    """Selects the writes of objects with finalizers, for `CustomFinalizer` and `UnprotectedOwner`.
+
+    They have their own entries, so that their wildcard widens no other rule.
+    """
+    rules = build_custom_group_rules(cluster_config, "CREATE", "UPDATE")
     if not rules or cluster_config.is_enforced_cel == FALSE:
         return
-    evades = match_evading_update(cluster_config.exempt_finalizers)
+    exempt = cluster_config.exempt_finalizers
+    by_update = ~IS_NEW & match_evading_update(exempt)
+    by_owner = OWNER_RULE.when & match_protected_object(NEW, exempt)
+    evades = by_update | by_owner
     condition = build_named_match_condition(
         "evades-a-finalizer", f"{evades.cel} && {cluster_config.is_enforced_cel}"
     )
@@ -313,7 +325,7 @@ def _resolve_placeholders(
 
     The keys are the placeholders' `id()`, because a ResourceRule that holds a list has no hash.
     """
-    protected = list_extra_protected_kinds(environments)
+    protected = [*list_extra_protected_kinds(environments), *DATA_OWNERS]
     if cluster_config.profile is Profile.HARDENED or protects_workloads(environments):
         protected += sorted(RUNNING_KINDS | SHARED_INFRASTRUCTURE_KINDS, key=str)
 

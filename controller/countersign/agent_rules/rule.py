@@ -1,19 +1,21 @@
 """Defines an agent rule, and the inputs that it is evaluated and compiled with."""
 
-from collections.abc import Callable, Collection, Sequence
+from collections.abc import Callable, Collection, Mapping, Sequence
 from dataclasses import dataclass, field
 from enum import Enum, auto
 
 from countersign.api.data_owners import ObservedOwners
 from countersign.api.deployers import FluxSourceConsumer
-from countersign.api.types import GroupResource, Profile, Target
+from countersign.api.types import GroupResource, Losses, Profile, Target
 from countersign.decision.classify import AccessRequest, Deletion
 from countersign.decision.coverage import find_environments_with_cloud_account
 from countersign.decision.identify import Agent, Human
+from countersign.decision.own_work import OwnWorkCheck
 from countersign.decision.request import Request
 from countersign.decision.snapshot import Snapshot
 from countersign.kube.cel import FALSE, TRUE, quote_string_list
 from countersign.kube.document import Json, JsonObject
+from countersign.kube.owner_references import OwnerReference
 from countersign.kube.terms import ALWAYS, NAMESPACE, CelTerm
 from countersign.policies.objects import ResourceRule
 from countersign.rbac.privileged_accounts import NamespacedName, PrivilegedAccounts
@@ -38,6 +40,10 @@ class RuleContext:
     """Set for rules with `RuleLookup.SUSPENSION`."""
     triggered_deletion: Deletion | None = None
     """Set for rules with `RuleLookup.TRIGGERED_DELETION`."""
+    losses: Losses | None = None
+    """Set for rules with `RuleLookup.OWNERS`, like `owners`, if the object exists already."""
+    owners: Mapping[OwnerReference, OwnWorkCheck] = field(default_factory=dict)
+    """The agent's deletion of each owner that exists, and that the webhook would be asked about."""
     profile: Profile = Profile.STANDARD
     read_error: str = ""
     """The denial if `related_object` exists, but cannot be read."""
@@ -48,6 +54,8 @@ class RuleLookup(Enum):
 
     CONSUMERS = auto()
     """The Kustomizations and HelmReleases that deploy from the requested source."""
+    OWNERS = auto()
+    """The owners that the written object names, and what would be deleted with it and with them."""
     SUSPENSION = auto()
     """Whether the requester suspended the requested object."""
     TRIGGERED_DELETION = auto()

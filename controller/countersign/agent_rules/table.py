@@ -39,7 +39,7 @@ from countersign.api.data_owners import GITOPS_KINDS
 from countersign.api.deletion_triggers import PVC_DELETING_POD_ANNOTATIONS
 from countersign.api.deployers import ARGO_CD, FLUX, SOURCES
 from countersign.api.names import RBAC
-from countersign.api.protected_kinds import NAMESPACES, PVCS
+from countersign.api.protected_kinds import CRDS, NAMESPACES, PVCS
 from countersign.api.types import GroupResource, Target
 from countersign.decision.labels import FINALIZER_PROTECTED_KINDS
 from countersign.decision.own_work import CONTROLLER_MANAGERS, is_pvc_from_controller
@@ -71,7 +71,7 @@ DATA: Final = [kind for kind in (*FINALIZER_PROTECTED_KINDS, *_SNAPSHOTS) if kin
 LABELLED_KINDS: Final = ResourceRule("*", ["*"], _UPDATE)
 """A placeholder for all kinds that get the agent label (policies/agent_label.py)."""
 PROTECTED_KINDS: Final = ResourceRule("*", ["*"], _CREATE)
-"""A placeholder for the kinds that environments protect, other than those that hold data."""
+"""A placeholder for the kinds that environments protect, other than built-in ones that hold data."""
 STATUSES: Final = ResourceRule("*", ["*/status"], _UPDATE)
 """A placeholder for the status subresources of built-in kinds whose deletion requires approval."""
 _FLUX_STATUSES: Final = [
@@ -124,6 +124,17 @@ def _gains_controller_manager() -> CelTerm:
             and not is_pvc_from_controller(scope["oldObject"])
         ),
     )
+
+
+def _loses_version(old: CelTerm) -> CelTerm:
+    """Whether the update of a CRD removes this version, or stops serving it."""
+    was_served = old.get_field("served", default=False)
+
+    def is_kept(new: CelTerm) -> CelTerm:
+        is_same = new.get_field("name").equals(old.get_field("name"))
+        return is_same & (new.get_field("served", default=False) | ~was_served)
+
+    return ~NEW.get_field("spec.versions", []).exists("new", is_kept)
 
 
 def _drops_database() -> CelTerm:
@@ -195,6 +206,17 @@ _AGENT_RULES: Final = (
         [STATUSES, *build_rules_for_kinds(_FLUX_STATUSES, _UPDATE)],
         "Agents may not write the status of this kind, since controllers act on it. Change the object's spec instead.",
         ~RESOURCE.is_in(_CERTIFICATE_REQUESTS),
+        denies_in_audit=True,
+    ),
+    # The garbage collector reads an owner in the version that the reference names, and takes a 404
+    # for its deletion. A conversion that fails hides dependents from our own lists.
+    AgentRule(
+        "DefinitionVersion",
+        build_rules_for_kinds([CRDS], _UPDATE),
+        "Agents may not remove a version of a CRD, stop serving one, or change spec.conversion, "
+        f"since Kubernetes may then delete what its objects own. {_ASK_SPONSOR}",
+        OLD.get_field("spec.versions", []).exists("old", _loses_version)
+        | has_field_changed("spec.conversion"),
         denies_in_audit=True,
     ),
     AgentRule(

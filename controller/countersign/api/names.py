@@ -70,11 +70,6 @@ ANNOTATION_REJECTION: Final = f"{GROUP}/rejection"
 
 Lists have one item per line.
 """
-REASON_TARGET_CHANGED: Final = "TargetChanged"
-"""The condition reason of a change request whose target has changed since the request was opened.
-"""
-REASON_NOT_NEEDED: Final = "NotNeeded"
-"""The condition reason of a change request whose change no longer needs approval."""
 
 LABEL_KEPT: Final = f"{GROUP}/kept"
 """The label on the retained volumes of an approved deletion, and on its retention record.

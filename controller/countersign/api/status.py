@@ -80,6 +80,9 @@ def read_latest_lockdown_id(status: JsonObject) -> str:
 
 
 def read_change_request_status_cause(status: JsonObject) -> Cause | None:
+    reason = read_condition(status, "Settled").reason
+    if reason in (Cause.TARGET_CHANGED, Cause.NOT_NEEDED):  # A stored status may lack the field.
+        return Cause(reason)
     if "cause" in status:
         return next((each for each in Cause if each == status["cause"]), None)
     is_pending = get_string(status, "outcome") in ("", Outcome.PENDING)

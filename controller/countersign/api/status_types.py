@@ -19,7 +19,19 @@ class StatusCondition(NamedTuple):
 class Cause(StrEnum):
     """Why a change request has its outcome, where the outcome alone does not say it."""
 
+    # The ends of a request, which decision/quorum.py decides.
+    EXECUTED = "Executed"
     TARGET_DELETED = "TargetDeleted"
+    TARGET_CHANGED = "TargetChanged"
+    NOT_NEEDED = "NotNeeded"
+    LOSSES_GREW = "LossesGrew"
+    AGENT_REMOVED = "AgentRemoved"
+    WITHDRAWN = "Withdrawn"
+    UNDONE = "Undone"
+    REPLACED = "Replaced"
+    APPROVAL_LAPSED = "ApprovalLapsed"
+    TIMED_OUT = "TimedOut"
+    # Why a request is still pending.
     RETENTION_FAILED = "RetentionFailed"
 
 

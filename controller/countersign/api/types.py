@@ -432,7 +432,7 @@ class Losses:
     dependents: Dependents | None = None
     """The protected objects that the target owns. None if they were not looked up.
 
-    They never are for a namespace, whose approval includes all its contents.
+    For a namespace, they are its PVCs except temporary ones. Its approval includes all the rest.
     """
     creator_sources: frozenset[Target] = field(default=frozenset(), compare=False)
     """The lost objects, and the owners and StatefulSets from which they have their `creators`."""
@@ -507,6 +507,10 @@ class ChangeRequest:
     @property
     def dependents(self) -> Dependents:
         return self.losses.dependents or Dependents()
+
+    @property
+    def deletes_namespace(self) -> bool:
+        return self.operation == "DELETE" and self.target.kind == GroupResource("", "namespaces")
 
     @property
     def is_scale_to_zero(self) -> bool:

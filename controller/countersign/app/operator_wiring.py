@@ -31,11 +31,14 @@ from countersign.kube.document import JsonObject, get_string
 from countersign.operator import handlers
 from countersign.operator.break_glass import BreakGlassReconciler, build_break_glass_condition
 from countersign.operator.certificate import CertificateRotator
+from countersign.operator.change_request.cleanup import CleanupSettings, RequestCleaner
 from countersign.operator.change_request.impact import ImpactAnalyzer
 from countersign.operator.change_request.labels import LabelHistory
+from countersign.operator.change_request.observer import RequestObserver
 from countersign.operator.change_request.orphans import OrphanedApprovalReconciler
+from countersign.operator.change_request.publisher import StatusPublisher
 from countersign.operator.change_request.queue import QueueReporter
-from countersign.operator.change_request.reconciler import ChangeRequestReconciler, CleanupSettings
+from countersign.operator.change_request.reconciler import ChangeRequestReconciler
 from countersign.operator.change_request.retainer import DataRetainer
 from countersign.operator.change_request.vote_log import VoteLog
 from countersign.operator.context import OperatorContext
@@ -66,6 +69,7 @@ from countersign.rbac.objects import build_rbac_path as rbac_path
 from countersign.rbac.privileged_cache import PrivilegedAccountTracker
 
 _READ_SECONDS: Final = 5.0
+_PVCS_PATH: Final = "/api/v1/persistentvolumeclaims"
 
 
 @dataclass(frozen=True, slots=True)
@@ -176,7 +180,7 @@ def build_operator(
         build_lockdown_condition,
         lambda default: build_break_glass_condition(default, context.clock.now()),
         certificate.get_condition,
-        owners.build_data_owners_known_condition,
+        lambda _: owners.build_data_owners_known_condition(workload_owners),
         lambda _: build_log_stored_condition(
             enabled=settings.stored_log,
             failure=outage.log_failure or context.stored_log.get_failure(),
@@ -249,25 +253,23 @@ def _build_change_request_reconcilers(
     label_history: LabelHistory | None,
 ) -> ChangeRequestReconciler:
     settings = context.settings
-    lifecycle = ChangeRequestReconciler(
-        context.api,
+    watches = context.watches
+    observer = RequestObserver(context.live, context.clock, context.woken.set)
+    for kind in CONFIG_KINDS:
+        path = get_collection_path(kind.resource)
+        watches.add_listener(path, observer.handle_custom_resource_event)
+    watches.add_listener(get_collection_path("namespaces"), observer.handle_namespace_event)
+    watches.add_listener(_PVCS_PATH, observer.handle_pvc_event, metadata=True)
+    publisher = StatusPublisher(
         context.clock,
-        context.live,
         statuses=context.statuses,
         impact=ImpactAnalyzer(context.api, context.live, label_history),
         retainer=data_retainer,
         event_recorder=context.event_recorder,
         vote_log=VoteLog(context.records, context.node_clock),
-        cleanup=CleanupSettings(cool_off=settings.cool_off, keep_ended=settings.keep_ended),
     )
-    for kind in CONFIG_KINDS:
-        context.watches.add_listener(
-            get_collection_path(kind.resource), lifecycle.handle_custom_resource_event
-        )
-    context.watches.add_listener(
-        get_collection_path("namespaces"), lifecycle.handle_namespace_event
-    )
-    return lifecycle
+    cleaner = RequestCleaner(context.api, CleanupSettings(settings.cool_off, settings.keep_ended))
+    return ChangeRequestReconciler(context.clock, context.statuses, observer, publisher, cleaner)
 
 
 def _build_agent_suspension_loop(
@@ -312,9 +314,7 @@ def _build_data_owning_kinds_tracker(context: OperatorContext) -> OwnerTracker:
         ),
         context.urgent.set,
     )
-    context.watches.add_listener(
-        "/api/v1/persistentvolumeclaims", owners.handle_watch_event, metadata=True
-    )
+    context.watches.add_listener(_PVCS_PATH, owners.handle_watch_event, metadata=True)
     context.watches.add_listener(get_collection_path("namespaces"), owners.handle_watch_event)
     return owners
 

@@ -86,7 +86,7 @@ class CreatorFinder:
             else ""
             for owner_kind, owner in above.top_owners
         }
-        return creators.pop() if len(creators) == 1 and not above.unreadable else ""
+        return creators.pop() if len(creators) == 1 and not above.is_incomplete else ""
 
     async def _find_pvc_creator(self, pvc: JsonObject) -> str:
         """Who created a PVC; "" if that is unknown. The first rule that applies decides:

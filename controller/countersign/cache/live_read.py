@@ -173,6 +173,7 @@ class ApiLiveReader(ApiTargetReader):
             index = _merge_requests(cached, live_requests, live_approvals)
         snapshot = replace(
             cached,
+            is_live=True,
             identities=identities.result(),
             reviewers=reviewers.result(),
             environments=environments.result(),

@@ -35,9 +35,14 @@ from countersign.cache.loss_creators import (
     ObjectsByKind,
     says_nothing_about_kind,
 )
-from countersign.cache.owners import find_owned_pvcs, trim_to_ownership_fields
+from countersign.cache.owners import (
+    build_pvc_dependent,
+    find_owned_pvcs,
+    is_ephemeral_pvc,
+    trim_to_ownership_fields,
+)
 from countersign.cache.targets import ApiTargetReader, build_namespace_path, build_pvcs_path
-from countersign.cache.workload_owners import create_workload_owner_resolver, find_owned_workloads
+from countersign.cache.workload_owners import find_owned_workloads
 from countersign.decision.snapshot import Snapshot
 from countersign.kube.api import METADATA_ONLY, Api, ApiError
 from countersign.kube.document import JsonObject, get_string, get_uid, is_metadata_only
@@ -95,15 +100,16 @@ class LossCounter:
     async def _count_in_namespace(
         self, namespace: str, timeout: float, allow_stale: bool
     ) -> Losses:
-        """Counts a namespace's PVCs, even temporary ones, and its load balancers.
+        """Counts a namespace's PVCs and load balancers, and lists the PVCs as its dependents.
 
+        Temporary PVCs are only counted, or each run of a Job would need a new approval.
         Raises ApiError, MalformedObjectError.
         """
         path = build_namespace_path(namespace)
         pvcs, balancers = await asyncio.gather(
             self._reader.list_objects(
                 f"{path}/persistentvolumeclaims",
-                bool,  # Only their number matters.
+                trim_to_ownership_fields,
                 timeout,
                 accept=METADATA_ONLY,
                 allow_stale=allow_stale,
@@ -112,7 +118,8 @@ class LossCounter:
                 f"{path}/services", _is_load_balancer, timeout, allow_stale=allow_stale
             ),
         )
-        return Losses(volumes=sum(pvcs), load_balancers=sum(balancers))
+        lasting = tuple(build_pvc_dependent(pvc) for pvc in pvcs if not is_ephemeral_pvc(pvc))
+        return Losses(len(pvcs), sum(balancers), dependents=Dependents(lasting))
 
     async def count_owned(self, target: Target, timeout: float, allow_stale: bool) -> Losses:
         """Counts the PVCs that the target owns, and a Service's load balancer.
@@ -172,10 +179,9 @@ class LossCounter:
         listed = await asyncio.gather(*map(list_candidates, kinds))
         candidates = dict(zip(kinds, listed, strict=True))
         read = partial(self._reader.read_partial, timeout=timeout)
-        resolver = create_workload_owner_resolver(self._api, read, stop_at=[target.kind])
         pvcs = losses.dependents or Dependents()
         pvc_uids = [each.uid for each in pvcs.listed]
-        workloads = await find_owned_workloads(target, candidates, resolver, pvc_uids)
+        workloads = await find_owned_workloads(self._api, read, target, candidates, pvc_uids)
 
         found = [_build_dependent(each, served.paths[each.kind]) for each in workloads]
         dependents = Dependents((*found, *pvcs.listed))

@@ -7,7 +7,7 @@ https://kubernetes.io/docs/concepts/architecture/garbage-collection/
 
 import re
 from collections.abc import Awaitable, Callable, Iterable
-from dataclasses import dataclass, field
+from dataclasses import dataclass, field, replace
 from http import HTTPStatus
 from typing import Final
 
@@ -34,12 +34,13 @@ from countersign.kube.document import (
     get_uid,
 )
 from countersign.kube.errors import CannotDecideError, ForbiddenKindError
+from countersign.kube.owner_references import OwnerReference, list_owners
 
 # The maximum number of owners to follow from one object, so that nobody can overload the webhook
 # with a long chain.
-_MAX_OWNERS: Final = 20
+MAX_OWNERS: Final = 20
 _MAX_REFERENCE_CHARACTERS: Final = 1024
-_REFERENCE_FIELDS: Final = ("apiVersion", "kind", "name", "uid")
+_OVERSIZED_REFERENCE: Final = OwnerReference("", "oversized reference", "owner", "", "oversized")
 _API_VERSION: Final = re.compile(r"([a-z0-9][a-z0-9.-]*/)?[a-z][a-z0-9-]*")
 """Valid API versions, which may become part of a path.
 
@@ -66,6 +67,12 @@ class OwnerChain:
     """Describes owners that could not be read."""
     is_worth_retrying: bool = False
     """Whether one of those may be readable later, as after a timeout."""
+    is_too_long: bool = False
+    """Whether there are more than `MAX_OWNERS` owners, so that the others were not read."""
+
+    @property
+    def is_incomplete(self) -> bool:
+        return bool(self.unreadable) or self.is_too_long
 
     def is_assumed_to_reach(self, target: Target) -> bool:
         """Whether an owner that could not be read counts as the target.
@@ -74,7 +81,7 @@ class OwnerChain:
         counts that a later read may still prove to be the target's.
         """
         if target.namespace:
-            return bool(self.unreadable)
+            return self.is_incomplete
         return self.is_worth_retrying
 
 
@@ -103,8 +110,7 @@ class OwnerResolver:
         self._api = api
         self._read = read
         self._served: dict[tuple[str, str], JsonObject | None] = {}  # by API version and kind
-        # By the whole reference, so that one with a false name does not hide the owner of its UID.
-        self._known: dict[tuple[str, ...], _ResolvedOwner] = {}
+        self._known: dict[tuple[str, OwnerReference], _ResolvedOwner] = {}  # with the namespace
         # A cluster-scoped owner is read once, whatever the namespaces of its dependents.
         self._targets: dict[Target, _ResolvedOwner] = {}
 
@@ -112,32 +118,30 @@ class OwnerResolver:
         """Find the object's owners, their owners, and so on, except ephemeral ones such as Jobs.
 
         Owners that cannot be read are listed in the result's `unreadable`; nothing is raised. The
-        search stops after `_MAX_OWNERS` owners, and any further ones count as unreadable.
+        search stops after `MAX_OWNERS` owners.
         """
-        found: dict[tuple[str, ...], _ResolvedOwner] = {}  # with the same keys as `_known`
+        found: dict[tuple[str, OwnerReference], _ResolvedOwner] = {}
         waiting = [document]
         while waiting:
             dependant = waiting.pop()
-            for reference in get_list(dependant, "metadata", "ownerReferences"):
-                namespace = get_namespace(dependant)
-                key = (namespace, *(get_string(reference, field) for field in _REFERENCE_FIELDS))
-                if key in found or _is_ephemeral_owner(reference):
+            namespace = get_namespace(dependant)
+            for reference in list_owners(dependant):
+                key = (namespace, reference)
+                if key in found or is_ephemeral_owner(reference):
                     continue
-                if len(found) >= _MAX_OWNERS:
-                    # This one entry stands for all owners that are not followed.
-                    found[()] = _ResolvedOwner(unclear=f"more than {_MAX_OWNERS} owners")
-                    break
+                if len(found) >= MAX_OWNERS:
+                    return replace(_build_owner_chain(found.values()), is_too_long=True)
                 if key not in self._known:
                     self._known[key] = await self._read_owner(reference, namespace)
                 found[key] = self._known[key]
                 waiting.append(found[key].document)
         return _build_owner_chain(found.values())
 
-    async def _read_owner(self, reference: JsonObject, namespace: str) -> _ResolvedOwner:
+    async def _read_owner(self, reference: OwnerReference, namespace: str) -> _ResolvedOwner:
         try:
-            target = await self._resolve_owner_reference(reference, namespace)
+            target = await self.resolve_reference(reference, namespace)
         except ApiError as error:
-            kind = f"{get_string(reference, 'kind')} of {get_string(reference, 'apiVersion')}"
+            kind = f"{reference.kind} of {reference.api_version}"
             return _ResolvedOwner(unclear=f"{kind} ({error})", is_worth_retrying=error.is_transient)
         if target not in self._targets:
             self._targets[target] = await self._read_target(target)
@@ -156,29 +160,27 @@ class OwnerResolver:
             else _ResolvedOwner()
         )
 
-    async def _resolve_owner_reference(self, reference: JsonObject, namespace: str) -> Target:
-        """Converts an ownerReference into a Target.
+    async def resolve_reference(self, reference: OwnerReference, namespace: str) -> Target:
+        """Converts an ownerReference of an object in this namespace into a Target.
 
         It looks up the kind's plural name with API discovery. Like the garbage collector, it
-        accepts a kind in lower case, and `/v1` for `v1`. Raises ApiError.
+        accepts a kind in lower case. Raises ApiError.
         """
-        served_in = get_string(reference, "apiVersion").removeprefix("/")
-        kind = get_string(reference, "kind")
-        if not _API_VERSION.fullmatch(served_in):
+        if not _API_VERSION.fullmatch(reference.api_version):
             raise NotFoundError(HTTPStatus.NOT_FOUND, "not an API version")
-        group, _, version = served_in.rpartition("/")
-        if (served_in, kind) not in self._served:  # Its CRD may be newer than the last discovery.
-            await self._discover(served_in)
-        served = self._served.setdefault((served_in, kind), None)
+        key = (reference.api_version, reference.kind)
+        if key not in self._served:  # Its CRD may be newer than the last discovery.
+            await self._discover(reference.api_version)
+        served = self._served.setdefault(key, None)
         if served is None:
             raise NotFoundError(HTTPStatus.NOT_FOUND, "not served")
         return Target(
-            group,
-            version,
+            reference.group,
+            reference.version,
             get_string(served, "name"),
-            get_string(reference, "name"),
+            reference.name,
             namespace if served.get("namespaced") else "",
-            get_string(reference, "uid"),
+            reference.uid,
         )
 
     async def _discover(self, api_version: str) -> None:
@@ -209,18 +211,18 @@ def _build_owner_chain(resolved_owners: Iterable[_ResolvedOwner]) -> OwnerChain:
     return OwnerChain(tuple(owners), tuple(top_owners), tuple(unreadable), is_worth_retrying)
 
 
+def build_pvc_dependent(pvc: JsonObject) -> Dependent:
+    namespace = get_namespace(pvc)
+    return Dependent("", "v1", "persistentvolumeclaims", get_name(pvc), namespace, get_uid(pvc))
+
+
 def is_ephemeral_pvc(pvc: JsonObject) -> bool:
     """Whether the PVC is ephemeral, as those owned by Pods and Jobs are."""
-    return any(
-        _is_ephemeral_owner(reference) for reference in get_list(pvc, "metadata", "ownerReferences")
-    )
+    return any(map(is_ephemeral_owner, list_owners(pvc)))
 
 
-def _is_ephemeral_owner(owner: JsonObject) -> bool:
-    """Looks up an ownerReference as KIND.GROUP, such as `job.batch`, or as `pod` without group."""
-    kind = get_string(owner, "kind").lower()
-    group = get_string(owner, "apiVersion").rpartition("/")[0]
-    return (f"{kind}.{group}" if group else kind) in EPHEMERAL_OWNER_KINDS
+def is_ephemeral_owner(owner: OwnerReference) -> bool:
+    return owner.qualified_kind.lower() in EPHEMERAL_OWNER_KINDS
 
 
 def trim_to_ownership_fields(document: JsonObject) -> JsonObject:
@@ -253,15 +255,20 @@ def trim_to_followed_owners(document: JsonObject) -> JsonObject:
 
     One object may have a megabyte of them. An oversized one becomes one that cannot be resolved.
     """
-    references = get_list(document, "metadata", "ownerReferences")
-    followed: dict[tuple[str, ...], JsonObject] = {}
+    owners = list_owners(document)
+    lasting = [owner for owner in owners if not is_ephemeral_owner(owner)]
+    followed: dict[OwnerReference, JsonObject] = {}
     # An ephemeral owner is not followed, but shows that the object is no top-level owner.
-    for each in [each for each in references if not _is_ephemeral_owner(each)] or references[:1]:
-        fields = {key: get_string(each, key) for key in _REFERENCE_FIELDS}
-        if sum(map(len, fields.values())) > _MAX_REFERENCE_CHARACTERS:
-            fields = {"apiVersion": "oversized reference", "kind": "owner", "uid": "oversized"}
-        followed[tuple(fields.values())] = fields
-        if len(followed) > _MAX_OWNERS:
+    for named in lasting or owners[:1]:
+        is_oversized = sum(map(len, named)) > _MAX_REFERENCE_CHARACTERS
+        owner = _OVERSIZED_REFERENCE if is_oversized else named
+        followed[owner] = {
+            "apiVersion": owner.api_version,
+            "kind": owner.kind,
+            "name": owner.name,
+            "uid": owner.uid,
+        }
+        if len(followed) > MAX_OWNERS:
             break
     metadata = {**get_mapping(document, "metadata"), "ownerReferences": list(followed.values())}
     return trim_to_ownership_fields({**document, "metadata": metadata})
@@ -287,7 +294,7 @@ async def find_owned_pvcs(
     async def is_owned_by_target(document: JsonObject) -> bool:
         above = await owner_resolver.find_owners(document)
         owners.update(owner.uid for owner in above.owners)
-        if above.unreadable:
+        if above.is_incomplete:
             unclear_namespaces.add(get_namespace(document) or get_name(document))
             if above.is_assumed_to_reach(target) or target.uid in get_owner_uids(document):
                 return True
@@ -311,9 +318,7 @@ async def find_owned_pvcs(
         )
         if labelled or namespace in deleted or await is_owned_by_target(claim):
             going.append(name if target.namespace else f"{namespace}/{name}")
-            dependents.append(
-                Dependent("", "v1", "persistentvolumeclaims", name, namespace, get_uid(claim))
-            )
+            dependents.append(build_pvc_dependent(claim))
             touched.add(namespace)
     return Losses(
         volumes=len(going) or (None if known or deleted or unclear_namespaces else 0),

@@ -20,6 +20,7 @@ from countersign.cache.owners import OwnerResolver
 from countersign.kube.api import METADATA_ONLY, Api, ApiError, NotFoundError
 from countersign.kube.document import JsonObject, get_name, get_namespace, require_contents
 from countersign.kube.errors import CannotDecideError, ForbiddenKindError, MalformedObjectError
+from countersign.kube.owner_references import OwnerReference
 
 _APPLICATIONS: Final = GroupResource("argoproj.io", "applications")
 _MAX_LABEL_LENGTH: Final = 63
@@ -114,6 +115,17 @@ class ApiTargetReader:
             raise CannotDecideError(f"Flux's objects could not be listed ({error}).") from error
         consumers = [each for of_kind in by_kind for each in of_kind]
         return find_flux_objects_deploying_source(source, consumers)
+
+    async def resolve_owner(
+        self, reference: OwnerReference, namespace: str, *, timeout: float
+    ) -> Target | None:
+        """See `LiveReader`."""
+        try:
+            return await self.create_owner_resolver(timeout).resolve_reference(reference, namespace)
+        except ApiError as error:
+            if error.is_transient:
+                raise CannotDecideError(f"an owner's kind could not be read ({error}).") from error
+            return None
 
     def create_owner_resolver(self, timeout: float) -> OwnerResolver:
         return OwnerResolver(self._api, partial(self.read_partial, timeout=timeout))

@@ -110,7 +110,7 @@ async def _belongs_to(target: Target, workload: JsonObject, resolver: OwnerResol
 
 
 def _create_resolver(api: Api, read: ReadTarget) -> OwnerResolver:
-    """It reads no built-in kind, such as a ConfigMap, that only the operator may read."""
+    """It reads no built-in kind, such as a FlowSchema, that only the operator may read."""
 
     async def read_owner(owner: Target) -> JsonObject | None:
         is_shared = owner.kind in KINDS or owner.kind in WORKLOAD_KINDS

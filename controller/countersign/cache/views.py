@@ -8,6 +8,7 @@ from countersign.api.deployers import FluxSourceConsumer
 from countersign.api.types import Losses, Target
 from countersign.decision.snapshot import Snapshot
 from countersign.kube.document import JsonObject
+from countersign.kube.owner_references import OwnerReference
 
 
 class Watches(Protocol):
@@ -150,6 +151,14 @@ class LiveReader(Protocol):
 
     async def read_partial(self, target: Target, *, timeout: float) -> JsonObject | None:
         """Like `read_target`, but it may return only the metadata (`is_metadata_only`)."""
+
+    async def resolve_owner(
+        self, reference: OwnerReference, namespace: str, *, timeout: float
+    ) -> Target | None:
+        """The object that a reference in this namespace names, or None if its kind is not served.
+
+        Raises CannotDecideError.
+        """
 
     async def list_flux_consumers(
         self, source: FluxSourceConsumer, *, timeout: float

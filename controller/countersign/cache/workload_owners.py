@@ -4,19 +4,19 @@ The garbage collector deletes them with it (docs/reference/decision-rules.md, Ow
 """
 
 from collections import defaultdict
-from collections.abc import Awaitable, Callable, Collection, Mapping, Sequence
+from collections.abc import Awaitable, Callable, Collection, Container, Mapping, Sequence
 from datetime import datetime
+from itertools import chain
 
-from countersign.api.protected_kinds import KINDS
 from countersign.api.types import GroupResource, OwnedWorkload, Target
 from countersign.cache.owners import OwnerResolver
 from countersign.decision.own_work import get_creator
 from countersign.kube.api import Api
 from countersign.kube.document import (
     JsonObject,
-    get_list,
     get_name,
     get_namespace,
+    get_owner_uids,
     get_string,
     get_string_map,
     get_uid,
@@ -27,20 +27,21 @@ type ReadTarget = Callable[[Target], Awaitable[JsonObject | None]]
 
 
 def create_workload_owner_resolver(
-    api: Api, read: ReadTarget, stop_at: Collection[GroupResource] = ()
+    api: Api, read: ReadTarget, listed_uids: Container[str] = ()
 ) -> OwnerResolver:
     """Create a resolver that reads few owners, since a cluster may have thousands of them.
 
-    It does not look above a protected kind, a kind in `stop_at`, or a kind that it may not read.
+    It tries a kind that it may not read only once, and does not report it. Nor does it read the
+    owners with `listed_uids`: the caller has these objects, and follows their owners itself.
     """
-    top_kinds = {*KINDS, *stop_at}
+    forbidden_kinds: set[GroupResource] = set()
 
     async def read_owner(owner: Target) -> JsonObject | None:
-        if owner.kind not in top_kinds:
+        if owner.uid not in listed_uids and owner.kind not in forbidden_kinds:
             try:
                 return await read(owner)
             except ForbiddenKindError:
-                top_kinds.add(owner.kind)
+                forbidden_kinds.add(owner.kind)
         # An object without ownerReferences makes the resolver stop at this owner.
         return {"metadata": {"uid": owner.uid}}
 
@@ -48,22 +49,25 @@ def create_workload_owner_resolver(
 
 
 async def find_owned_workloads(
+    api: Api,
+    read: ReadTarget,
     target: Target,
     workloads: Mapping[GroupResource, Sequence[JsonObject]],
-    resolver: OwnerResolver,
     pvc_uids: Collection[str] = (),
 ) -> tuple[OwnedWorkload, ...]:
     """Returns the `workloads` that go with the target, or with the PVCs that it owns.
 
     Raises CannotDecideError if a read fails that could have led up to the target.
     """
+    listed_uids = {target.uid, *pvc_uids, *map(get_uid, chain.from_iterable(workloads.values()))}
+    resolver = create_workload_owner_resolver(api, read, listed_uids)
     by_owner: dict[str, list[tuple[GroupResource, JsonObject]]] = defaultdict(list)
     for kind, documents in workloads.items():
         for document in documents:
             for owner in await _find_owner_uids(document, target, resolver):
                 by_owner[owner].append((kind, document))
 
-    # The resolver stops at protected kinds, so follow those downwards from the target.
+    # The resolver stops at the listed objects, so follow those downwards from the target.
     found: dict[str, OwnedWorkload] = {}
     waiting = [*pvc_uids, target.uid]
     while waiting:
@@ -79,17 +83,15 @@ async def find_owned_workloads(
 async def _find_owner_uids(
     document: JsonObject, target: Target, resolver: OwnerResolver
 ) -> set[str]:
-    chain = await resolver.find_owners(document)
-    uids = {owner.uid for owner in chain.owners}
-    if chain.is_worth_retrying and target.uid not in uids:
+    above = await resolver.find_owners(document)
+    uids = {owner.uid for owner in above.owners}
+    if above.is_worth_retrying and target.uid not in uids:
         raise CannotDecideError(
-            f"an owner of {get_name(document)} could not be read ({', '.join(chain.unreadable)})."
+            f"an owner of {get_name(document)} could not be read ({', '.join(above.unreadable)})."
         )
-    if chain.unreadable:
-        # The resolver may have stopped at its limit of owners. Add every direct owner, so that
-        # nobody can hide the target behind a long list of others.
-        references = get_list(document, "metadata", "ownerReferences")
-        uids.update(get_string(each, "uid") for each in references)
+    if above.is_incomplete:
+        # Add every direct owner, so that nobody can hide the target behind a long list of others.
+        uids |= get_owner_uids(document)
     return uids
 
 

@@ -11,7 +11,8 @@ cluster (`snapshot.py`, `queues.py`) and the time. webhook/evaluate.py gathers t
    `config_changes.py` does, with `weakening.py` and `registration.py`.
 3. Does a lockdown or break-glass apply (`emergency.py`), or is it own work (`own_work.py`)?
 4. Is it approved? `votes.py` verifies each Approval, `approvers.py` says who may approve, and
-   `quorum.py` counts. `confirmation.py` lets people allow their own requests.
+   `quorum.py` counts. It alone decides that a request has ended, for example because of what
+   `observation.py` sees of the target. `confirmation.py` lets people allow their own requests.
 
 The result is a verdict (`verdict.py`), which the webhook turns into an answer (`response.py`).
 `denial.py` writes the denial messages, with hints from `advice.py` and `earlier_signatures.py`.

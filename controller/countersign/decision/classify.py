@@ -20,7 +20,8 @@ from countersign.api.protected_kinds import (
 )
 from countersign.api.types import Change, GroupResource, Target
 from countersign.decision.request import Operation, Request
-from countersign.kube.document import JsonObject, get_list, get_mapping, get_string, get_string_map
+from countersign.kube.document import JsonObject, get_mapping, get_string, get_string_map
+from countersign.kube.owner_references import list_owners
 from countersign.signatures.change_lines import format_change_lines
 
 APPROVALS: Final = GroupResource(GROUP, "approvals")
@@ -271,17 +272,12 @@ def _classify_namespace_update(
 
 
 def _adds_owner_reference(request: Request) -> bool:
-    """Whether the garbage collector may now delete the object together with an owner."""
-    return bool(_list_owners(request.object) - _list_owners(request.old_object))
+    """Whether the garbage collector may now delete the object together with an owner.
 
-
-def _list_owners(document: JsonObject | None) -> set[tuple[str, ...]]:
-    """The group, kind, name and UID of each owner. If one of them is false, it counts as gone."""
-    owners = set()
-    for owner in get_list(document, "metadata", "ownerReferences"):
-        group = get_string(owner, "apiVersion").rpartition("/")[0]
-        owners.add((group, *(get_string(owner, field) for field in ("kind", "name", "uid"))))
-    return owners
+    Another API version makes no new owner, since controllers upgrade it.
+    """
+    old = {owner._replace(version="") for owner in list_owners(request.old_object)}
+    return any(owner._replace(version="") not in old for owner in list_owners(request.object))
 
 
 def is_scale_to_zero(request: Request) -> bool:

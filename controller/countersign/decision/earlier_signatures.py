@@ -1,6 +1,6 @@
 """Explains in a denial what happened to earlier approvals of the same change or target."""
 
-from countersign.api.names import REASON_TARGET_CHANGED
+from countersign.api.status_types import Cause
 from countersign.api.types import ChangeRequest
 from countersign.decision.classify import Deletion
 from countersign.decision.decide import DecisionFacts
@@ -44,7 +44,7 @@ def _explain_outdated_approval(request: ChangeRequest, facts: DecisionFacts) -> 
         if not is_outdated or earlier.meta.name not in snapshot.approvals:
             continue
         state = evaluate_change_request(earlier, snapshot, facts.now)
-        has_ended_for_that = earlier.expiry_reason == REASON_TARGET_CHANGED
+        has_ended_for_that = earlier.expiry_reason == Cause.TARGET_CHANGED
         if state.phase is RequestPhase.USABLE or (has_ended_for_that and state.tally.quorum_at):
             return f"{earlier.meta.name} was approved, but the object has changed since then"
     return ""

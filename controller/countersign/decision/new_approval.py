@@ -14,6 +14,7 @@ from countersign.decision.confirmation import (
     find_confirmer_of_request,
     is_key_type_accepted,
 )
+from countersign.decision.observation import NOTHING_SEEN, TargetObservation
 from countersign.decision.open_requests import find_current_environments
 from countersign.decision.quorum import (
     MAX_APPROVALS,
@@ -43,6 +44,7 @@ def validate_new_approval(
     creator: UserInfo,
     snapshot: Snapshot,
     now: datetime,
+    seen: TargetObservation = NOTHING_SEEN,
 ) -> Vote:
     """Check that `creator` may create this Approval now. Raises ApprovalRefused with the reason."""
     # 1. The change request must exist, and its statement must match its fields.
@@ -88,7 +90,7 @@ def validate_new_approval(
         raise build_hardware_key_error(vote)
 
     # 6. The change request must still be open.
-    state = evaluate_change_request(request, snapshot, now, environments=environments)
+    state = evaluate_change_request(request, snapshot, now, environments=environments, seen=seen)
     _check_still_open(request, state, snapshot)
 
     # 7. An approval must come from a person who has not been counted yet.

@@ -1,6 +1,6 @@
-"""Counts the approvals of a change request, and determines whether they reach the quorum.
+"""Determines the state of a change request: whether it has its quorum, or has ended, and why.
 
-The webhook decides by this rule, and the operator shows its result.
+The webhook decides by this rule, and the operator stores its result.
 
 The rule uses the current keys, reviewers, sponsors and environments. It also uses `required`,
 `sponsors`, `environments` and `losses` as recorded in the request
@@ -13,9 +13,10 @@ from datetime import datetime, timedelta
 from enum import StrEnum
 from typing import Final, NamedTuple
 
-from countersign.api.names import CLOUD_LOGIN_RESOURCE, REASON_NOT_NEEDED, REASON_TARGET_CHANGED
+from countersign.api.names import CLOUD_LOGIN_RESOURCE
 from countersign.api.outcomes import ExtraApproval, ReviewerVerdict
 from countersign.api.shortfalls import Shortfall
+from countersign.api.status_types import Cause
 from countersign.api.types import (
     Approval,
     ApprovalRules,
@@ -38,6 +39,8 @@ from countersign.decision.identify import (
     is_machine_username,
     is_shared_agent,
 )
+from countersign.decision.observation import NOTHING_SEEN, TargetObservation
+from countersign.decision.registration import was_approved
 from countersign.decision.request import Operation
 from countersign.decision.snapshot import Snapshot
 from countersign.decision.votes import (
@@ -155,10 +158,20 @@ class RequestState:
     phase: RequestPhase
     tally: ApprovalTally
     why: str = ""
+    cause: Cause | None = None
+    """Set in the phase ENDED."""
     shorter_access: str = ""
     """For pending write access that would last less than an hour, words such as "for only 15m"."""
     was_access_open: bool = False
     """For a rejection: whether it has ended write access."""
+
+
+class _End(NamedTuple):
+    cause: Cause
+    why: str
+
+
+_TARGET_CHANGED: Final = _End(Cause.TARGET_CHANGED, "its target object was changed")
 
 
 def evaluate_change_request(
@@ -169,70 +182,121 @@ def evaluate_change_request(
     environments: Iterable[ProtectedEnvironment] = (),
     who: Actor | None = None,
     losses: Losses | None = None,
+    seen: TargetObservation = NOTHING_SEEN,
 ) -> RequestState:
     """The state of the change request at `now`.
 
     `environments` are those that apply now, and `who` sends the admission request now. `losses`
     is None if they were not recounted.
-
-    The status can end a request, but never approve one (invariant 15).
     """
     tally = count_approvals(request, snapshot, environments=environments, who=who, now=now)
+    return determine_state(request, tally, snapshot, now, losses=losses, seen=seen)
 
+
+def determine_state(
+    request: ChangeRequest,
+    tally: ApprovalTally,
+    snapshot: Snapshot,
+    now: datetime,
+    *,
+    losses: Losses | None = None,
+    seen: TargetObservation = NOTHING_SEEN,
+) -> RequestState:
+    """Like `evaluate_change_request`, for approvals that are counted already.
+
+    The status can end a request, but never approve one (invariant 24).
+    """
+    # This comes first, since a rejection may have been too late to stop the change.
+    if seen.done and (tally.quorum_at or was_approved(request, snapshot)):
+        return RequestState(RequestPhase.ENDED, tally, "the change was made", Cause.EXECUTED)
     if tally.rejection is not None:
         was_open = request.target.is_write_access and tally.quorum_at is not None
         why = f"{tally.rejection.reviewer} {'ended the access' if was_open else 'rejected it'}"
         return RequestState(RequestPhase.REJECTED, tally, why, was_access_open=was_open)
     if request.rejected:  # The cache can get the status before the Approval that it reports.
         return RequestState(RequestPhase.REJECTED, tally, "a reviewer rejected it")
-    if why := _explain_end(request, tally, snapshot, now, losses):
-        return RequestState(RequestPhase.ENDED, tally, why)
+    if end := _find_end(request, tally, snapshot, now, losses, seen):
+        return RequestState(RequestPhase.ENDED, tally, end.why, end.cause)
     if tally.usable_until is None:
         shorter = _describe_shorter_access(request, snapshot, tally, now)
         return RequestState(RequestPhase.PENDING, tally, shorter_access=shorter)
     return RequestState(RequestPhase.USABLE, tally)
 
 
-def _explain_end(
+def _find_end(
     request: ChangeRequest,
     tally: ApprovalTally,
     snapshot: Snapshot,
     now: datetime,
     losses: Losses | None,
-) -> str:
-    """Why a request that nobody has rejected has ended, or "" if it has not."""
+    seen: TargetObservation,
+) -> _End | None:
+    """Why a request that nobody has rejected has ended, if it has."""
+    if seen.gone:
+        return _End(Cause.TARGET_DELETED, "its target object was deleted")
     if request.withdrawn_by:
-        return f"it was withdrawn by {request.withdrawn_by}"
-    if request.expiry_reason == REASON_TARGET_CHANGED:
-        return "its target object was changed"
+        return _End(Cause.WITHDRAWN, f"it was withdrawn by {request.withdrawn_by}")
+    if request.expiry_reason == Cause.TARGET_CHANGED:
+        return _TARGET_CHANGED
     if request.undone:
-        return "the change was undone"
+        return _End(Cause.UNDONE, "the change was undone")
     # A deletion's approval outlasts its first use: it names one UID, and a namespace's approval
     # must go on covering its contents.
     is_valid = tally.usable_until is not None and now < tally.usable_until
     if request.executed and not (request.operation == Operation.DELETE and is_valid):
-        return "the change was made"
+        return _End(Cause.EXECUTED, "the change was made")
+    if name := _find_removed_agent(request, snapshot):
+        return _End(Cause.AGENT_REMOVED, f"the AgentIdentity {name} was removed")
     if losses is not None and losses.exceed(request.losses):
-        return "the deletion would now destroy more than was approved"
-    # We do not see whether access is used.
-    if request.target.is_access and tally.usable_until and not is_valid:
-        return f"its access ended at {format_time(tally.usable_until)}"
-    if now >= request.expires_at:
-        return f"it expired at {format_time(request.expires_at)}"
-    if tally.usable_until and not is_valid:
-        return f"it was approved, but not used before {format_time(tally.usable_until)}"
-    if request.expiry_reason and not _may_wait_again(request, tally):
-        return f"it expired at {format_time(request.expired_at or now)}"
+        return _End(Cause.LOSSES_GREW, "the deletion would now destroy more than was approved")
+    if why := _explain_expiry(request, tally, now):
+        return _End(Cause.APPROVAL_LAPSED if tally.quorum_at else Cause.TIMED_OUT, why)
     if later := find_later_round(request, snapshot):
-        return f"it was replaced by {later.meta.name}"
+        return _End(Cause.REPLACED, f"it was replaced by {later.meta.name}")
+    # Open write access ends too, as when its namespace was deleted. Other approvals stay.
+    if seen.why_not_needed and (request.target.is_write_access or not tally.quorum_at):
+        return _End(Cause.NOT_NEEDED, f"approval is no longer needed: {seen.why_not_needed}")
+    return _TARGET_CHANGED if seen.changed else None
+
+
+def _find_removed_agent(request: ChangeRequest, snapshot: Snapshot) -> str:
+    """The name of an AgentIdentity of the requester that is gone, or newer than the request.
+
+    A later agent with the same username may have another sponsor, and must not inherit approvals.
+    """
+    for name in request.requester.agents:
+        identity = snapshot.identities.get(name)
+        if identity is None and snapshot.is_live:  # A cache may not have a new one yet.
+            return name
+        registered_at = identity.meta.created if identity else None
+        if registered_at and request.meta.created and registered_at > request.meta.created:
+            return name
     return ""
 
 
-def _may_wait_again(request: ChangeRequest, tally: ApprovalTally) -> bool:
-    """Whether an expired request ended only because it needed no approval, before it had any."""
-    if request.expiry_reason != REASON_NOT_NEEDED or request.target.is_write_access:
-        return False
-    return not (tally.quorum_at and request.expired_at and tally.quorum_at <= request.expired_at)
+def _explain_expiry(request: ChangeRequest, tally: ApprovalTally, now: datetime) -> str:
+    """Says that the time of the request or its approval is up, or that the status has ended it."""
+    if tally.usable_until and now >= tally.usable_until:
+        if request.target.is_access:  # We do not see whether access is used.
+            return f"its access ended at {format_time(tally.usable_until)}"
+        if now < request.expires_at:
+            return f"it was approved, but not used before {format_time(tally.usable_until)}"
+    if now >= request.expires_at:
+        return f"it expired at {format_time(request.expires_at)}"
+    # An approval from before an end never counts again.
+    had_quorum = tally.quorum_at and request.expired_at and tally.quorum_at <= request.expired_at
+    if request.expiry_reason and (had_quorum or not may_wait_again(request, now)):
+        return f"it expired at {format_time(request.expired_at or now)}"
+    return ""
+
+
+def may_wait_again(request: ChangeRequest, now: datetime) -> bool:
+    """Whether the request ended only because it needed no approval, and its time is not up.
+
+    Such a request becomes pending again if the change needs approval again, except write access.
+    """
+    is_open = now < request.expires_at and not request.target.is_write_access
+    return is_open and request.expiry_reason == Cause.NOT_NEEDED
 
 
 def find_later_round(request: ChangeRequest, snapshot: Snapshot) -> ChangeRequest | None:

@@ -24,7 +24,6 @@ from countersign.decision.classify import Deletion, is_scale_to_zero
 from countersign.decision.queues import build_requester_queue_key
 from countersign.decision.request import Operation, Request
 from countersign.decision.snapshot import Snapshot
-from countersign.decision.votes import ApprovalFault, ApprovalRefused
 from countersign.kube.document import JsonObject, get_mapping, get_uid, is_terminating
 
 _ZERO_REPLICAS_DIGEST: Final = f"sha256:{hash_canonical_json({'spec': {'replicas': 0}})}"
@@ -87,29 +86,6 @@ def matches_live_target(change_request: ChangeRequest, live: JsonObject) -> bool
 def is_target_gone(target: Target, live: JsonObject | None) -> bool:
     """Whether the target is deleted or terminating. `live` is the object that has its name now."""
     return get_uid(live) != target.uid or is_terminating(live)
-
-
-def check_target_unchanged(change_request: ChangeRequest, live: JsonObject | None) -> None:
-    """Raises ApprovalRefused if the target of a deletion or a scale to zero is gone or has changed.
-
-    An approval would then be useless.
-    """
-    if change_request.operation != Operation.DELETE and not change_request.is_scale_to_zero:
-        return
-    if live is None or is_target_gone(change_request.target, live):
-        raise ApprovalRefused(
-            ApprovalFault.ENDED,
-            f"The change request {change_request.meta.name} has ended: "
-            f"{change_request.target.name} was deleted, so there is nothing left to approve.",
-        )
-    if not matches_live_target(change_request, live):
-        verb = "stop" if change_request.is_scale_to_zero else "delete"
-        raise ApprovalRefused(
-            ApprovalFault.ENDED,
-            f"The change request {change_request.meta.name} has ended: "
-            f"{change_request.target.name} was changed after the request to {verb} it. "
-            "The requester must run the same command again, which creates a new change request.",
-        )
 
 
 def get_replica_count(live: JsonObject) -> int:

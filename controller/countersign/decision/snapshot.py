@@ -91,6 +91,8 @@ class Snapshot:
     """The namespace in which Countersign runs."""
     exempt_finalizers: tuple[str, ...] = ()
     """The finalizers that administrators have declared harmless (api/finalizers.py)."""
+    is_live: bool = False
+    """Whether a live read has just listed `identities`, `reviewers` and `environments`."""
     directory: ActorDirectory = field(init=False, repr=False, compare=False)
     """Finds the AgentIdentities and the Reviewer of a user."""
     covering: EnvironmentIndex = field(init=False, repr=False, compare=False)

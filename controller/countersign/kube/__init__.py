@@ -6,8 +6,8 @@ of the API. `client.py` and `clock.py` implement the protocols, and `trust.py` h
 of a connection. `errors.py` has the base of all our errors.
 
 Objects travel as plain JSON. `document.py` parses it, reads fields from it, and renders the
-canonical form from which digests are made. `owner.py` builds the ownerReference that makes an
-object go when the chart is uninstalled.
+canonical form from which digests are made. `owner_references.py` reads an object's owners.
+`owner.py` builds the ownerReference that makes an object go when the chart is uninstalled.
 
 `cel.py` builds CEL expressions as text. `terms.py` builds on it: each term is both a CEL expression
 and a Python function, so that the API server and the webhook evaluate the same condition.

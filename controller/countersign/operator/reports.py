@@ -43,6 +43,8 @@ class StatusReport:
     fields: Mapping[str, Any] = field(default_factory=dict)
     removed: tuple[str, ...] = ()
     """The types of conditions to remove."""
+    needs_same_version: bool = False
+    """Whether it holds only for the object as `meta` shows it, and must not overwrite a later one."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -3,8 +3,9 @@
 import asyncio
 from collections import defaultdict
 from collections.abc import Iterable, Mapping
+from contextlib import suppress
 from dataclasses import replace
-from typing import Any, Final
+from typing import Any, Final, NamedTuple
 
 from countersign.api.advance_retention import RELEASED_VOLUMES, VOLUMES_RETAINED
 from countersign.api.names import API_ROOT, WATCH_STOPPED
@@ -39,6 +40,15 @@ WATCH_DEPENDENT_CONDITIONS: Final = {
 }
 """The conditions that are not True while a watch has stopped, by plural."""
 
+_MAX_REREADS: Final = 5
+
+
+class _SeenStatus(NamedTuple):
+    uid: str
+    version: str
+    status: bytes
+    """Serialized JSON, which needs a quarter of the memory."""
+
 
 class StatusWriter:
     """Writes status reports, and skips those that change nothing."""
@@ -46,8 +56,7 @@ class StatusWriter:
     def __init__(self, api: Api, clock: Clock) -> None:
         self._api = api
         self._clock = clock
-        # Statuses are cached as serialized JSON, which needs a quarter of the memory.
-        self._seen: defaultdict[str, dict[str, tuple[str, bytes]]] = defaultdict(dict)
+        self._seen: defaultdict[str, dict[str, _SeenStatus]] = defaultdict(dict)
         # The UIDs of objects whose last write got no answer. It may be stored, so the next report
         # is written even if it equals the cache.
         self._unconfirmed: set[str] = set()
@@ -62,29 +71,28 @@ class StatusWriter:
         if event == "DELETED":
             self._seen[plural].pop(name, None)
             self._unconfirmed.discard(get_uid(document))
-        else:
-            self._cache_status(plural, name, get_uid(document), get_mapping(document, "status"))
+            return
+        version = get_string(document, "metadata", "resourceVersion")
+        status = render_canonical_json(get_mapping(document, "status")).encode()
+        self._seen[plural][name] = _SeenStatus(get_uid(document), version, status)
 
     def get_cached_status(self, plural: str, name: str, uid: str) -> JsonObject:
         """The status of an object as last seen or written; empty if it has none."""
-        seen_uid, status = self._seen[plural].get(name, ("", b"{}"))
-        return parse_json(status) if seen_uid == uid else {}
+        seen = self._seen[plural].get(name)
+        return parse_json(seen.status) if seen and seen.uid == uid else {}
 
     def list_cached_objects(self, plural: str) -> list[Meta]:
         """The objects of a kind, each with the generation that its status describes."""
         return [
-            Meta(name, uid, generation=parse_json(status).get("observedGeneration", 0))
-            for name, (uid, status) in self._seen[plural].items()
+            Meta(name, seen.uid, generation=parse_json(seen.status).get("observedGeneration", 0))
+            for name, seen in self._seen[plural].items()
         ]
-
-    def _cache_status(self, plural: str, name: str, uid: str, status: JsonObject) -> None:
-        self._seen[plural][name] = (uid, render_canonical_json(status).encode())
 
     async def write_status(self, status_update: StatusReport) -> bool:
         """Writes the status if it changed.
 
-        Returns False if it did not change, or if the object was deleted, recreated or changed
-        concurrently. Raises ApiError.
+        Returns False if it did not change, if the object was deleted or recreated, or if the report
+        needs a version that is outdated. Raises ApiError.
 
         Conditions that the report does not mention are preserved, because several reconcilers
         report on one object.
@@ -98,7 +106,25 @@ class StatusWriter:
         self._is_closed = True
         await asyncio.gather(*map(self._write, last_reports), return_exceptions=True)
 
-    async def _write(self, status_update: StatusReport) -> bool:
+    async def _write(self, report: StatusReport) -> bool:
+        """After a conflict, it reads the object, and merges the report into that status."""
+        path = f"{API_ROOT}/{report.plural}/{report.meta.name}"
+        try:
+            for _ in range(_MAX_REREADS):
+                with suppress(ConflictError):
+                    return await self._write_over_seen_version(path, report)
+                if report.needs_same_version:
+                    return False
+                live = await self._api.get(path)
+                if get_uid(live) != report.meta.uid:
+                    return False
+                self.handle_watch_event(report.plural, "MODIFIED", live)
+            return await self._write_over_seen_version(path, report)
+        except NotFoundError:
+            return False
+
+    async def _write_over_seen_version(self, path: str, status_update: StatusReport) -> bool:
+        """The cache may be behind, even behind our own writes, so the API server must check it."""
         meta = status_update.meta
         old = self.get_cached_status(status_update.plural, meta.name, meta.uid)
         if self.watch_fault:
@@ -114,22 +140,16 @@ class StatusWriter:
         is_unchanged = all(old.get(key) == value for key, value in new.items())
         if is_unchanged and meta.uid not in self._unconfirmed:
             return False
-        body = {"metadata": {"uid": meta.uid}, "status": new}
-        # Cache the status before writing it: another reconciler may report at the same time, and
-        # must not remove these conditions.
-        self._cache_status(status_update.plural, meta.name, meta.uid, {**old, **new})
+        version = meta.resource_version
+        seen = self._seen[status_update.plural].get(meta.name)
+        if seen and not status_update.needs_same_version:
+            version = seen.version
+        body = {"metadata": {"uid": meta.uid, "resourceVersion": version}, "status": new}
         try:
-            answer = await self._api.patch(
-                f"{API_ROOT}/{status_update.plural}/{meta.name}/status", body
-            )
-        # The object was deleted, recreated under the same name, or changed concurrently.
-        except NotFoundError, ConflictError:
-            self._cache_status(status_update.plural, meta.name, meta.uid, old)
-            return False
+            answer = await self._api.patch(f"{path}/status", body)
         except ApiError as error:
             if error.is_transient:
                 self._unconfirmed.add(meta.uid)
-            self._cache_status(status_update.plural, meta.name, meta.uid, old)
             raise
         self._unconfirmed.discard(meta.uid)
         self.handle_watch_event(status_update.plural, "MODIFIED", answer)

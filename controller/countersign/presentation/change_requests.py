@@ -5,10 +5,11 @@ from collections.abc import Iterable, Mapping, Sequence
 from datetime import datetime, timedelta
 from typing import Final
 
+from countersign.api.outcomes import Outcome
 from countersign.api.views import read_reviewer
 from countersign.kube.document import JsonObject
 from countersign.kube.words import format_count
-from countersign.presentation.request_view import RequestView
+from countersign.presentation.request_view import RequestView, TargetView
 
 TRUNCATION_PATTERN: Final = re.compile(r" \(cut, [0-9a-f]{8}\)$|^and \d+ more lines$")
 """Matches a truncated line of a change, and the line that replaces omitted lines.
@@ -33,6 +34,47 @@ def drop_superseded_requests(requests: Iterable[RequestView]) -> list[RequestVie
     """
     ordered = sorted(requests, key=lambda request: request.round)
     return list({request.act: request for request in ordered}.values())
+
+
+def find_covering_deletions(
+    request: RequestView, others: Iterable[RequestView]
+) -> list[RequestView]:
+    """The other approved requests that would delete this request's target.
+
+    A rejection ends only its own request, so whoever rejects must learn of these.
+    """
+    if not (request.is_deletion or request.is_scale_to_zero):
+        return []
+    target = request.target
+    targets = [target]
+    if request.volume_pvc:  # A PersistentVolume goes with its PVC.
+        namespace, _, name = request.volume_pvc.partition("/")
+        targets.append(TargetView("", "persistentvolumeclaims", "", namespace, name))
+    return [
+        other
+        for other in others
+        if other.outcome == Outcome.APPROVED
+        and other.name != request.name
+        and any(_deletes(other, each) for each in targets)
+    ]
+
+
+def _deletes(request: RequestView, target: TargetView) -> bool:
+    """Whether it deletes the target, or the target's namespace, CRD or owner."""
+    if not request.is_deletion:
+        return False
+    if request.target.is_namespace and request.target.name == target.namespace:
+        return True
+    if (
+        request.target.resource == "customresourcedefinitions"
+        and request.target.name == target.kind
+    ):
+        return True
+    owned = [
+        TargetView(each.group, each.resource, "", each.namespace, each.name)
+        for each in request.dependents.listed
+    ]
+    return target in (request.target, *owned)
 
 
 def adds_only_self_confirmation_keys(change_request: RequestView) -> bool:

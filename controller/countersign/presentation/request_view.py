@@ -164,7 +164,6 @@ class RequestView(NamedTuple):
     message: str
     cause: Cause | None
     settled_at: datetime | None
-    condition_reasons: frozenset[str]
     approved: int
     required: int
     """The quorum now, which may differ from the one at the request's creation."""
@@ -320,7 +319,6 @@ def parse_change_request_view(document: JsonObject) -> RequestView:
         message=get_string(status, "message"),
         cause=read_change_request_status_cause(status),
         settled_at=parse_optional_time(settled.last_transition_time) if settled else None,
-        condition_reasons=frozenset(each.reason for each in conditions.values()),
         approved=quorum.get("approved", len(approvals)),
         required=quorum.get("required", spec.get("required", 1)),
         is_from_shared_agent=quorum.get("sharedAgent") is True,

@@ -94,7 +94,8 @@ def _warn_about_dependents(change_request: RequestView) -> Iterator[RequestWarni
         dependent = TargetView(each.group, each.resource, "", each.namespace, each.name)
         name = dependent.name if change_request.target.namespace else dependent.full_name
         names.append(f"{format_kind(dependent)} {name}")
-    if omitted := change_request.dependents.omitted:
+    omitted = change_request.dependents.omitted
+    if omitted and not change_request.target.is_namespace:  # Its review counts all its PVCs.
         names.append(f"{omitted} more that cannot be listed")
     if names:
         yield RequestWarning("Also deletes what it owns", (f"{', '.join(names)}.",))

@@ -5,7 +5,7 @@ through `app.py` and `routes.py`, and the steps share it as the `Admission` of `
 
 - Step 1 classifies the request. `approvals.py` validates a new Approval, and `scale_down.py`
   classifies a request that scales down. `agent_rules.py` applies the agent rules, for which
-  `rule_lookups.py` and `deletion_triggers.py` read from the cluster.
+  `rule_lookups.py`, `deletion_triggers.py` and `owners.py` read from the cluster.
 - Step 2 decides from the cache: `evaluate.py` gathers the facts, and passes them to the package
   decision/. It parses our custom resources with `parsers.py`.
 - Step 3 decides again from a live read (`live_decision.py`).

@@ -83,6 +83,7 @@ class AgentRuleEvaluator:
         self._lookups = RuleLookups(
             live,
             accounts,
+            clock,
             triggers=(*DELETION_TRIGGERS, *extra_triggers),
             history_namespace=get_history_namespace(namespace),
             profile=profile,

@@ -8,8 +8,8 @@ from countersign.api.types import Approval, ChangeRequest
 from countersign.cache.views import LiveReadQuery
 from countersign.decision import denial
 from countersign.decision.new_approval import validate_new_approval
+from countersign.decision.observation import NOTHING_SEEN, TargetObservation, observe_target
 from countersign.decision.response import AdmissionAnswer, Reason
-from countersign.decision.scale_to_zero import check_target_unchanged
 from countersign.decision.verdict import AllowVerdict, DenyVerdict
 from countersign.decision.votes import ApprovalRefused, compute_rejection_digest
 from countersign.decision_log.proofs.writer import build_proof
@@ -60,10 +60,11 @@ async def validate_approval(
     is_rejection = approval.verdict is ReviewerVerdict.REJECT
     log_fields: dict[str, object] = {"changeRequest": name, "verdict": approval.verdict.value}
     now = admission.dependencies.clock.now()
+    seen = NOTHING_SEEN
+    if change_request is not None and not is_rejection:
+        seen = await _observe_target(admission, change_request)
     try:
-        vote = validate_new_approval(approval, change_request, request.user, snapshot, now)
-        if change_request is not None and not is_rejection:
-            await _check_target_unchanged(admission, change_request)
+        vote = validate_new_approval(approval, change_request, request.user, snapshot, now, seen)
     except ApprovalRefused as error:
         answer = denial.deny_invalid_resource((str(error),), error.fault, error.signature)
         answer = annotate_answer(request, snapshot, DenyVerdict(Reason.INVALID), answer)
@@ -95,12 +96,11 @@ async def _note_verified_rejection(admission: Admission, rejection: Approval) ->
         _log.warning("a verified rejection was not noted: %s", error)
 
 
-async def _check_target_unchanged(admission: Admission, change_request: ChangeRequest) -> None:
-    """Raises ApprovalRefused if the target of a deletion or a scale to zero is gone or has changed."""
+async def _observe_target(admission: Admission, change_request: ChangeRequest) -> TargetObservation:
     try:
         live = await admission.read_target(change_request.target)
     except CannotDecideError:
         # Accept the Approval. This check only spares the reviewer a useless signature: a changed
         # target makes a different act, which the Approval would not cover.
-        return
-    check_target_unchanged(change_request, live)
+        return NOTHING_SEEN
+    return observe_target(live, change_request)

@@ -86,13 +86,14 @@ async def _ask_for_approval(
 def _deny_if_deletion_is_under_way(
     request: Request, facts: DecisionFacts, verdict: Unapproved
 ) -> AdmissionAnswer | None:
-    """Deny the deletion of a terminating object, since the operator would end its request at once.
+    """Deny deleting a terminating object, or scaling it to zero: its request would end at once.
 
     It is not allowed either: a second DELETE can change the grace period, or what goes with the
     object.
     """
     is_terminating = bool(get_string(request.old_object, "metadata", "deletionTimestamp"))
-    if not is_terminating or get_change_operation(facts.change) is not Operation.DELETE:
+    deletes = get_change_operation(facts.change) is Operation.DELETE
+    if not (is_terminating and (deletes or facts.is_scale_to_zero)):
         return None
     if request.dry_run and is_dry_run_allowed(facts):
         return None

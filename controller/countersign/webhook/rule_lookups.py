@@ -23,11 +23,13 @@ from countersign.cache.views import LiveReader
 from countersign.decision.identify import Agent, Human
 from countersign.decision.request import Request
 from countersign.decision.snapshot import Snapshot
+from countersign.kube.api import Clock
 from countersign.kube.errors import CannotDecideError, UnreadableObjectError
 from countersign.rbac.assess import build_service_account_user
 from countersign.rbac.privileged_accounts import BASELINE_PRIVILEGED_ACCOUNTS
 from countersign.rbac.privileged_cache import LivePrivilegedAccounts
 from countersign.webhook.deletion_triggers import find_triggered_deletion
+from countersign.webhook.owners import add_owners
 
 
 class RuleLookups:
@@ -40,6 +42,7 @@ class RuleLookups:
         self,
         live: LiveReader,
         accounts: LivePrivilegedAccounts,
+        clock: Clock,
         *,
         triggers: Sequence[DeletionTrigger],
         history_namespace: str,
@@ -47,6 +50,7 @@ class RuleLookups:
     ) -> None:
         self._live = live
         self._accounts = accounts
+        self._clock = clock
         self._triggers = triggers
         self._history_namespace = history_namespace
         self._profile = profile
@@ -84,6 +88,9 @@ class RuleLookups:
     async def evaluate(self, rule: AgentRule, context: RuleContext, timeout: float) -> Finding:
         """Add to the result of `build_context` what else the rule needs, and evaluate the rule."""
         match rule.lookup:
+            case RuleLookup.OWNERS:
+                context = await add_owners(self._live, context, self._clock.now(), timeout)
+                return rule.evaluate_request(context)
             case RuleLookup.SUSPENSION:
                 suspended = await self._was_suspended_by_requester(context.request, timeout)
                 return rule.evaluate_request(replace(context, suspended_by_requester=suspended))

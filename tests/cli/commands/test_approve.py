@@ -523,3 +523,20 @@ def test_reviewer_omitted_from_the_truncated_list_of_eligible_reviewers_can_appr
     desk = FakeReviewKubectl(build_change_request())
     desk.set_status(PAYMENTS, eligibleReviewers=["alma", "anna", "and 80 more"])
     assert approve(desk, "payments") == 0
+
+
+def test_rejection_names_the_approved_request_that_would_still_delete_the_object():
+    pvc = Target("", "v1", "persistentvolumeclaims", "orders", "payments", "uid-of-orders")
+    rejected = build_change_request(target=pvc, meta=Meta("delete-orders-11111111", created=NOW))
+    desk = FakeReviewKubectl(build_change_request(), rejected)
+
+    def sign(verdict, name, *answers):
+        terminal = desk.build_interactive_terminal(*answers)
+        return sign_change_requests(
+            verdict, [name], desk, terminal, NOW, comment="no", flags=["--context=prod"]
+        )
+
+    assert sign(ReviewerVerdict.APPROVE, PAYMENTS, "payments") == 0
+    assert sign(ReviewerVerdict.REJECT, "11111111") == 0
+    assert "payments/orders can still be deleted" in desk.shown
+    assert desk.shown.endswith(f" reject {PAYMENTS} --context=prod\n")

@@ -162,21 +162,18 @@ def test_wait_says_to_resend_the_command_if_the_request_is_obsolete(agent, reaso
 
 
 @pytest.mark.parametrize(
-    ("approved", "settled", "advice"),
+    ("cause", "advice"),
     [
-        pytest.param(1, "2026-11-22T12:01:00Z", "run your original command again", id="lapsed"),
-        pytest.param(1, "2027-01-01T00:00:00Z", "run your original command again", id="seen late"),
-        pytest.param(0, "2026-11-22T12:01:00Z", "run your original command again", id="confirmed"),
-        pytest.param(0, "2027-01-01T00:00:00Z", "do not try another way", id="never approved"),
+        ("ApprovalLapsed", "The approval has ended"),
+        ("LossesGrew", "nobody rejected it"),
+        ("Replaced", "nobody rejected it"),
+        ("TimedOut", "do not try another way"),
+        ("AgentRemoved", "do not try another way"),
+        ("Undone", "do not try another way"),
     ],
 )
-def test_wait_says_to_ask_again_after_an_approval_has_lapsed(agent, approved, settled, advice):
-    agent.desk.set_status(
-        PAYMENTS,
-        outcome="Expired",
-        quorum={"approved": approved, "required": 1},
-        conditions=[{"type": "Settled", "reason": "Expired", "lastTransitionTime": settled}],
-    )
+def test_wait_advises_by_the_stored_cause(agent, cause, advice):
+    agent.desk.set_status(PAYMENTS, outcome="Expired", cause=cause)
     assert (agent.wait(), agent.times_sent) == (EXIT_EXPIRED, 0)
     assert advice in agent.output.getvalue()
 

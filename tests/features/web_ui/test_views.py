@@ -2,6 +2,7 @@
 
 import pytest
 
+from countersign.api.types import Target
 from countersign.features.web_ui.cache import WebUiCache
 from countersign.features.web_ui.views import PageRenderer
 from tests.features.web_ui._documents import HOST, build_request_document, build_reviewer_document
@@ -55,3 +56,15 @@ def test_request_names_the_missing_team_and_still_lets_others_decide(pages, docu
 
 def test_sponsor_is_referred_to_the_reviewers_whose_approval_would_help(pages, document):
     assert b"Who can approve: sam." in pages.render_change_request_page("alice", [document]).body
+
+
+def test_page_links_the_approved_request_that_would_still_delete_the_object():
+    pvc = Target("", "v1", "persistentvolumeclaims", "orders", "payments", "uid")
+    rejected = build_request_document("delete-orders", "Rejected", target=pvc)
+    cache = WebUiCache(HOST)
+    pages = PageRenderer(cache, ManualClock(InMemoryCluster(NOW)), HOST, HOUR)
+    for outcome in ("Pending", "Approved", "Rejected"):
+        cache.handle_request_event("MODIFIED", build_request_document("delete-payments", outcome))
+        page = pages.render_change_request_page("bob.smith", [rejected]).body
+        assert (b'href="/requests/delete-payments"' in page) == (outcome == "Approved")
+    assert cache.list_open_access() == []

@@ -209,7 +209,7 @@ def test_approved_update_becomes_executed_even_if_reverted_immediately(story, op
 def test_approved_update_reverted_before_the_first_reconcile_is_marked_executed(
     story, operator, leaving
 ):
-    operator.lifecycle._requested_namespace_updates = ()
+    operator.lifecycle._observer._requested_namespace_updates = ()
     story.sign(leaving)
     story.world.update("namespaces", "shop", clear_labels)
     operator.watches.deliver_pending_events()
@@ -454,7 +454,7 @@ def test_unchanged_request_is_not_evaluated_again(story, operator, monkeypatch):
     story.sign(request)
     view.approvals.update(story.world.snapshot().approvals)
     operator.reconcile_once(operator.lifecycle, view)
-    assert judged.call_count == 3, "once more with the recounted losses"
+    assert judged.call_count == 2
     assert (story.world.get("changerequests", request) or {})["status"]["outcome"] == "Approved"
     operator.reconcile_once(operator.lifecycle, story.world.snapshot())
-    assert judged.call_count == 4, "settings may have changed"
+    assert judged.call_count == 3, "settings may have changed"

@@ -298,7 +298,7 @@ def test_request_for_an_object_that_is_gone_can_be_rejected_but_not_approved(sto
         story.world.delete("deployments", "web", namespace="payments")
     if how == "recreated":
         create_object(story, "deployments", by=None, spec={"replicas": 3})
-    assert "web was deleted, so there is nothing left to approve" in story.sign(request).message
+    assert "has ended: its target object was deleted" in story.sign(request).message
     assert story.sign(request, verdict="Reject").allowed
 
 

@@ -45,8 +45,8 @@ def test_new_request_is_pending_and_reports_its_eligible_reviewers_once(story, o
     assert operator.api.calls.count(PODS) == 3, (
         "counted, read for the use, and for those that cannot come back"
     )
-    assert operator.api.calls.count(("GET", "/api/v1/namespaces/payments/services")) == 3, (
-        "counted, read for the use, and for load balancers"
+    assert operator.api.calls.count(("GET", "/api/v1/namespaces/payments/services")) == 4, (
+        "counted, read for the use, for load balancers, and with the first comparison of the PVCs"
     )
     assert (
         operator.api.calls.count(("PATCH", build_api_path("changerequests", f"{request}/status")))

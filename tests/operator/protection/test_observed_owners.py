@@ -2,6 +2,8 @@
 configuration.
 """
 
+import asyncio
+
 import pytest
 
 from countersign.api.data_owners import ObservedOwners
@@ -16,7 +18,6 @@ from countersign.operator.protection.observed_owners import (
 )
 from tests.cache._owner_chain import OwnershipGraph
 from tests.support.background import run_in_background
-from tests.support.objects import build_environment
 from tests.support.simulated_api import wait_until
 
 DATABASES, CONFIG_MAPS, SETS = (
@@ -36,6 +37,9 @@ class OwnerTrackerHarness:
 
     def _wake(self):
         self.woken += 1
+
+    def get_condition(self):
+        return self.owners.build_data_owners_known_condition(OwnerTrackerHarness().owners)
 
     async def send_pvc_events(self, *claims, event="ADDED"):
         for claim in claims:
@@ -88,6 +92,28 @@ async def test_resync_finds_an_owner_that_was_added_later(monkeypatch):
         await wait_until(lambda: DATABASES in operator.owners.observed.kinds)
 
 
+async def test_events_do_not_postpone_the_resync(monkeypatch):
+    operator = OwnerTrackerHarness(claim1="ConfigMap/owner", busy="Pod/run")
+    await operator.send_pvc_events("claim1")
+    operator.family.owned_by["ConfigMap/owner"] = "Database/db"
+    monkeypatch.setattr(observed_owners, "_RESCAN_INTERVAL", 0.5)
+    async with run_in_background(operator.owners.run()), asyncio.timeout(30):
+        while DATABASES not in operator.owners.observed.kinds:
+            operator.owners.handle_watch_event("DELETED", operator.family.object("busy"))
+            operator.owners.handle_watch_event("ADDED", operator.family.object("busy"))
+            await asyncio.sleep(0)
+
+
+@pytest.mark.parametrize(("length", "reason"), [(20, "Seen"), (21, "TooManyOwners")])
+async def test_condition_names_a_pvc_or_workload_whose_chain_is_too_long(length, reason):
+    chain = {f"ConfigMap_{number}": f"ConfigMap/{number + 1}" for number in range(1, length)}
+    long = OwnerTrackerHarness(web="ConfigMap/1", **chain)
+    await long.send_pvc_events("web")
+    of_workloads = OwnerTrackerHarness().owners.build_data_owners_known_condition(long.owners)
+    assert of_workloads == long.get_condition()
+    assert (of_workloads.reason, "shop/web" in of_workloads.message) == (reason, length > 20)
+
+
 async def test_resync_keeps_the_owners_above_one_that_times_out(monkeypatch):
     operator = OwnerTrackerHarness(claim1="Database/db", Database_db="ConfigMap/owner")
     before = await operator.send_pvc_events("claim1")
@@ -108,12 +134,12 @@ async def test_resync_keeps_the_owners_above_one_that_times_out(monkeypatch):
 
 async def test_unreadable_owner_kind_is_reported_in_a_condition():
     operator = OwnerTrackerHarness(claim1="Database/db")
-    assert operator.owners.build_data_owners_known_condition(build_environment()).holds
+    assert operator.get_condition().holds
     operator.family.secret = {"databases"}
     assert (await operator.send_pvc_events("claim1")).kinds == {DATABASES}, (
         "itself it is held all the same"
     )
-    told = operator.owners.build_data_owners_known_condition(build_environment())
+    told = operator.get_condition()
     assert (told.holds, told.reason) == (False, "NotReadable")
     assert "databases.example.com" in told.message
 
@@ -178,7 +204,7 @@ async def test_padded_owner_references_are_reported_and_not_cached(padded, paddi
     operator = OwnerTrackerHarness(**owned_by)
     assert DATABASES in (await operator.send_pvc_events("claim1")).kinds
     assert len(repr((operator.owners._owned, operator.owners._ancestry._known))) < 20_000
-    assert not operator.owners.build_data_owners_known_condition(build_environment()).holds
+    assert not operator.get_condition().holds
 
 
 @pytest.mark.parametrize("is_false_first", [True, False])

@@ -341,8 +341,8 @@ class TestDestructiveUpdates:
 
 class TestStorage:
     def test_agents_cannot_change_a_crds_spec_but_may_create_or_label_crds(self):
-        def build_crd(served, **metadata):
-            body = build_object(spec={"versions": [{"name": "v1", "served": served}]})
+        def build_crd(deprecated, **metadata):
+            body = build_object(spec={"versions": [{"name": "v1", "deprecated": deprecated}]})
             return {**body, "metadata": {**body["metadata"], **metadata}}
 
         about = {"group": "apiextensions.k8s.io", "place": ""}

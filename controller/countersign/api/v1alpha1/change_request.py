@@ -450,7 +450,7 @@ class ChangeRequestStatus(Status):
         str,
         Field(
             max_length=63,
-            description="TargetDeleted if the request expired because its target is gone. RetentionFailed if it is pending only because its data could not be retained. Otherwise empty.",
+            description="Why the request expired: TargetDeleted, TargetChanged, NotNeeded, LossesGrew, AgentRemoved, Withdrawn, Undone, Replaced, ApprovalLapsed or TimedOut. RetentionFailed if it is pending only because its data could not be retained. Otherwise empty.",
         ),
     ] = ""
     loss_details: LossDetailsModel | None = None

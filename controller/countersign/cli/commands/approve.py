@@ -13,7 +13,12 @@ from pathlib import Path
 from typing import Final
 
 from countersign.api.outcomes import ReviewerVerdict
-from countersign.cli.arguments import build_command_parser, build_kubectl, parse_text_argument
+from countersign.cli.arguments import (
+    build_command_parser,
+    build_kubectl,
+    collect_kubectl_flags,
+    parse_text_argument,
+)
 from countersign.cli.cluster.kubectl import (
     KubectlClient,
     fetch_username,
@@ -25,8 +30,14 @@ from countersign.cli.commands.signing import (
     format_registered_keys,
     get_keys_for_verdict,
 )
+from countersign.cli.console.layout import print_text
 from countersign.cli.console.terminal import Terminal
-from countersign.cli.reviewing.request_names import NoKeyError, find_change_requests
+from countersign.cli.reviewing.request_names import (
+    NoKeyError,
+    fetch_open_requests,
+    find_change_requests,
+    format_review_command,
+)
 from countersign.cli.reviewing.ssh import (
     LocalSshKey,
     LocalSshKeys,
@@ -38,7 +49,9 @@ from countersign.kube.clock import SystemClock
 from countersign.kube.document import JsonObject, get_name, get_string
 from countersign.kube.errors import CountersignError
 from countersign.kube.times import render_time
-from countersign.presentation.change_requests import find_reviewer
+from countersign.presentation.change_requests import find_covering_deletions, find_reviewer
+from countersign.presentation.request_view import parse_change_request_view
+from countersign.presentation.text import Caution
 
 _APPROVE_EXAMPLES: Final = """\
   {program} approve delete-namespace-payments-3f9a1c2e
@@ -90,6 +103,7 @@ def _run_approve_or_reject_command(
         SystemClock().now(),
         comment=options.comment,
         key=options.key,
+        flags=collect_kubectl_flags(options),
     )
 
 
@@ -102,6 +116,7 @@ def sign_change_requests(
     *,
     comment: str = "",
     key: Path | None = None,
+    flags: Sequence[str] = (),
     timeout_seconds: float = 5.0,
 ) -> int:
     """Shows the requests, asks for confirmation, and signs the verdict.
@@ -109,7 +124,8 @@ def sign_change_requests(
     Returns 0 if all of them now have the verdict. Raises CountersignError if this reviewer can sign
     none.
 
-    `timeout_seconds` is how long to wait until the operator has counted the signature.
+    `flags` are kubectl's flags, which a printed command repeats. `timeout_seconds` is how long to
+    wait until the operator has counted the signature.
     """
     with cluster.share_slow_login():
         requests, username, reviewers, own, _ = run_concurrently(
@@ -142,7 +158,27 @@ def sign_change_requests(
         comment,
         timeout_seconds,
     )
-    return signing.review_and_sign(requests)
+    status = signing.review_and_sign(requests)
+    if verdict is ReviewerVerdict.REJECT:
+        _warn_about_covering_deletions(requests, cluster, terminal, flags)
+    return status
+
+
+def _warn_about_covering_deletions(
+    requests: Sequence[JsonObject | CountersignError],
+    cluster: KubectlClient,
+    terminal: Terminal,
+    flags: Sequence[str],
+) -> None:
+    open_requests = [parse_change_request_view(each) for each in fetch_open_requests(cluster)]
+    for document in requests:
+        if isinstance(document, CountersignError):
+            continue
+        request = parse_change_request_view(document)
+        for covering in find_covering_deletions(request, open_requests):
+            warning = f"{request.target.full_name} can still be deleted, because {covering.name} is approved."
+            print_text(terminal, Caution(warning), " To stop that too, run:")
+            terminal.print_line(f"  {format_review_command([covering], 'reject', flags)}")
 
 
 def _preload_parser_modules() -> None:

@@ -12,7 +12,6 @@ import time
 from collections.abc import Collection, Sequence
 from typing import Final
 
-from countersign.api.names import REASON_NOT_NEEDED, REASON_TARGET_CHANGED
 from countersign.api.outcomes import Outcome
 from countersign.api.status_types import Cause
 from countersign.cli.arguments import (
@@ -45,6 +44,16 @@ _NAME_SUFFIX: Final = re.compile("-[0-9a-f]{8,}$")
 _POLL_SECONDS: Final = 5.0
 _EXPIRY_GRACE_SECONDS: Final = 60.0  # How long the operator may take to mark a request as expired
 _EXIT_BY_OUTCOME: Final = {Outcome.REJECTED: EXIT_REJECTED, Outcome.EXPIRED: EXIT_EXPIRED}
+_OBSOLETE_CAUSES: Final = frozenset(
+    {
+        Cause.TARGET_DELETED,
+        Cause.TARGET_CHANGED,
+        Cause.NOT_NEEDED,
+        Cause.LOSSES_GREW,
+        Cause.REPLACED,
+    }
+)
+"""After these ends, the requester may simply ask again."""
 _EXAMPLES: Final = """\
   {program} wait delete-namespace-shop-3f9a1c2e -- kubectl delete namespace shop
   {program} wait delete-namespace-shop-3f9a1c2e       wait without running a command
@@ -139,7 +148,8 @@ def _run_if_approved(
         ),
         default=0,
     )
-    if status and all(map(_is_obsolete, requests)):
+    causes = {request.cause for request in requests}
+    if status and causes <= _OBSOLETE_CAUSES:
         terminal.print_line(
             "The request ended because its target or the rules changed; nobody rejected it. If you still need the change, run your original command again."
         )
@@ -148,7 +158,7 @@ def _run_if_approved(
         if status == EXIT_REJECTED:
             advice = "Tell the person you work for, and do not try another way."
         terminal.print_line(f"The write access has ended, so nothing was run. {advice}")
-    elif status and all(map(_has_approval_lapsed, requests)):
+    elif status and causes == {Cause.APPROVAL_LAPSED}:
         terminal.print_line(
             "The approval has ended, so nothing was run. If you still need the change, run your original command again, without `wait`. That opens a new change request."
         )
@@ -236,22 +246,6 @@ def _is_pending(request: RequestView) -> bool:
 
 def _is_rejected_or_expired(request: RequestView) -> bool:
     return request.outcome in _EXIT_BY_OUTCOME
-
-
-def _is_obsolete(request: RequestView) -> bool:
-    """Whether the change request ended because its target or the rules have changed."""
-    return (
-        bool(request.condition_reasons & {REASON_NOT_NEEDED, REASON_TARGET_CHANGED})
-        or request.cause is Cause.TARGET_DELETED
-    )
-
-
-def _has_approval_lapsed(request: RequestView) -> bool:
-    """Whether the change request expired after it was approved or confirmed."""
-    # The count leaves out a confirmation, but that settles the request before its expiry time.
-    was_settled_early = request.settled_at is not None and request.settled_at < request.expires_at
-    was_approved = request.approved >= request.required or was_settled_early
-    return request.outcome == Outcome.EXPIRED and was_approved and not request.withdrawn_by
 
 
 def _format_progress(request: RequestView) -> str:

@@ -1,6 +1,6 @@
 """The web UI's cache, which watches fill.
 
-It holds a summary of each change request, more detail for pending ones, and the passkeys that may
+It holds a summary of each change request, more detail for open ones, and the passkeys that may
 sign in.
 """
 
@@ -112,7 +112,7 @@ class WebUiCache:
         """The cluster's name. If none is configured, it is taken from the first request."""
         self._entries: dict[str, RequestSummary] = {}
         self._waiting: dict[str, RequestView] = {}
-        self._open_access: dict[str, RequestView] = {}
+        self._approved: dict[str, RequestView] = {}
         self._passkeys: dict[str, tuple[RegisteredPasskey, ...]] = {}
         self._names: dict[str, frozenset[str]] = {}
         self._latest: Sequence[RequestView] | None = None
@@ -121,7 +121,7 @@ class WebUiCache:
         name = get_name(document)
         self._latest = None
         self._waiting.pop(name, None)
-        self._open_access.pop(name, None)
+        self._approved.pop(name, None)
         # remove and re-insert the request, so that the dict stays ordered by last change
         self._entries.pop(name, None)
         if event == "DELETED" or get_alteration(document):
@@ -131,8 +131,8 @@ class WebUiCache:
         self._entries[name] = _build_request_summary(request)
         if request.is_pending:
             self._waiting[name] = _drop_fields_not_shown_in_inbox(request)
-        elif request.is_open_access:
-            self._open_access[name] = _drop_fields_not_shown_in_inbox(request)
+        elif request.outcome == Outcome.APPROVED:
+            self._approved[name] = _drop_fields_not_shown_in_inbox(request)
 
     def handle_reviewer_event(self, event: str, document: JsonObject) -> None:
         name = get_name(document)
@@ -185,8 +185,11 @@ class WebUiCache:
             self._latest = drop_superseded_requests(self._waiting.values())
         return self._latest
 
+    def list_approved_requests(self) -> Sequence[RequestView]:
+        return sorted(self._approved.values(), key=lambda request: request.name)
+
     def list_open_access(self) -> Sequence[RequestView]:
-        return sorted(self._open_access.values(), key=lambda request: request.name)
+        return [request for request in self.list_approved_requests() if request.is_open_access]
 
     def list_ended_requests(self, request_filter: RequestFilter) -> Iterator[RequestSummary]:
         """The requests that reviewers have decided on, or that expired, the newest first."""

@@ -23,6 +23,7 @@ from countersign.kube.document import JsonObject
 from countersign.kube.durations import render_duration
 from countersign.kube.words import format_truncated_list
 from countersign.presentation.batches import describe_batch, format_batch_title, group_into_batches
+from countersign.presentation.change_requests import find_covering_deletions
 from countersign.presentation.comments import describe_comments
 from countersign.presentation.contents import (
     list_deleted_resources_for_table,
@@ -175,6 +176,7 @@ class PageRenderer:
         verdicts = _list_offered_verdicts(
             viewer, requests, can_review=can_review, has_approved=has_approved
         )
+        approved = self._cache.list_approved_requests()
         if is_batch:
             template = "batch.html"
             values = _build_batch_template_values(requests, now)
@@ -200,6 +202,11 @@ class PageRenderer:
             has_approved=has_approved and Outcome.REJECTED not in outcomes,
             is_eligible=is_eligible,
             remaining=format_truncated_list(first.remaining_reviewers),
+            covering=[
+                (request, other)
+                for request in requests
+                for other in find_covering_deletions(request, approved)
+            ],
             is_pending=is_pending,
             is_open_access=all(request.is_open_access for request in requests),
             cool_off=render_duration(self._cool_off),

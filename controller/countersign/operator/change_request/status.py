@@ -2,28 +2,24 @@
 
 from collections.abc import Iterable
 from dataclasses import dataclass
-from typing import Any
+from typing import Any, Final
 
 from countersign.api import sentences
-from countersign.api.digests import compute_deletion_digest, compute_write_digest
-from countersign.api.names import GROUP, REASON_NOT_NEEDED, REASON_TARGET_CHANGED, VERSION
+from countersign.api.names import GROUP, VERSION
 from countersign.api.outcomes import TOO_FEW_REVIEWERS, ExtraApproval, Outcome, ReviewerVerdict
-from countersign.api.protected_kinds import CONFIG_KINDS, SCALABLE_KINDS, SERVICES
 from countersign.api.shortfalls import describe_shortfalls, render_shortfall
 from countersign.api.status_types import Cause
 from countersign.api.types import Approval, ChangeRequest, Target
+from countersign.decision.observation import TargetObservation
 from countersign.decision.quorum import ApprovalTally, RequestPhase, RequestState
 from countersign.decision.registration import was_approved
-from countersign.decision.scale_to_zero import (
-    get_replica_count,
-    is_target_gone,
-    matches_live_target,
-)
 from countersign.decision.snapshot import Snapshot
 from countersign.decision.votes import Vote
-from countersign.kube.document import JsonObject, get_mapping, get_string, get_uid
+from countersign.kube.document import JsonObject
 from countersign.kube.times import format_time, render_time
 from countersign.operator.reports import Condition, KubernetesEvent, StatusReport
+
+FINAL_OUTCOMES: Final = frozenset({Outcome.REJECTED, Outcome.EXECUTED, Outcome.EXPIRED})
 
 
 @dataclass(frozen=True, slots=True)
@@ -37,69 +33,6 @@ class RequestOutcome:
     message: str
     reason: str = ""
     cause: Cause | None = None
-
-
-@dataclass(frozen=True, slots=True)
-class TargetObservation:
-    """What the operator observed about a change request's target."""
-
-    done: bool = False
-    """The requested change has happened. It counts as executed only if it was also approved."""
-    gone: bool = False
-    """The target is deleted or terminating. For a deletion, `done` is then true as well."""
-    changed: bool = False
-    """The target has changed, so that no approval of this request would match it."""
-
-
-def check_if_target_changed_or_deleted(
-    live_object: JsonObject | None, request: ChangeRequest
-) -> TargetObservation:
-    """Finds out from the live object what has happened to the target.
-
-    The change may have been executed, or the target may have changed or be gone.
-    """
-    match request.operation:
-        case "DELETE":
-            if live_object is None or is_target_gone(request.target, live_object):
-                return TargetObservation(done=True, gone=True)
-            return TargetObservation(
-                done=_was_scaled_to_zero_or_lost_address(live_object, request),
-                changed=not matches_live_target(request, live_object),
-            )
-        case "UPDATE":
-            if live_object is None or get_uid(live_object) != request.target.uid:
-                return TargetObservation(gone=True)
-            if request.is_scale_to_zero:
-                done = get_replica_count(live_object) == 0
-                changed = done or not matches_live_target(request, live_object)
-                return TargetObservation(done=done, changed=changed)
-            done = compute_write_digest(live_object) == request.change.new
-            old = compute_write_digest(live_object, generation=request.target.kind in CONFIG_KINDS)
-            return TargetObservation(done=done, changed=old != request.change.old)
-        case _:
-            return TargetObservation(
-                done=live_object is not None
-                and compute_write_digest(live_object) == request.change.new
-            )
-
-
-def _was_scaled_to_zero_or_lost_address(live_object: JsonObject, request: ChangeRequest) -> bool:
-    """Returns whether an update has happened that counts as the deletion.
-
-    Either the workload was scaled to zero, or the Service lost its load balancer
-    (docs/reference/decision-rules.md).
-    """
-    if request.target.kind in SCALABLE_KINDS:
-        # A scale to zero gets the operation UPDATE. But a stored deletion request without
-        # `replicas` may stand for one too.
-        stopped = (
-            get_mapping(live_object, "spec").get("replicas") == 0
-            and request.change.replicas is None
-        )
-    else:
-        had_address = request.target.kind == SERVICES and bool(request.losses.load_balancers)
-        stopped = had_address and get_string(live_object, "spec", "type") != "LoadBalancer"
-    return stopped and compute_deletion_digest(live_object) != request.change.old
 
 
 def list_approvers(
@@ -127,51 +60,13 @@ def list_approvers(
     )
 
 
-def determine_change_request_outcome(
-    state: RequestState,
-    target_observation: TargetObservation,
-    request: ChangeRequest,
-    approvers: tuple[str, ...],
-    why_approval_unneeded: str = "",
+def describe_outcome(
+    state: RequestState, seen: TargetObservation, request: ChangeRequest, snapshot: Snapshot
 ) -> RequestOutcome:
-    """Determines a request's outcome.
-
-    The first of these that applies decides:
-
-    1. It was executed after reaching its quorum. A rejection may have come too late to stop that.
-    2. It was rejected.
-    3. Its target is gone.
-    4. It is pending, but needs no approval any more. It then expires. So does open write access
-       that is no longer needed, as when its namespace was deleted.
-    5. It is pending or approved, but its target has changed. It then expires.
-    6. Otherwise, the state of its approvals decides.
-
-    `approvers` is empty unless it has reached its quorum. `why_approval_unneeded` says why it no
-    longer needs approval, or is "".
-    """
+    """The outcome and the message that the status gives for a state."""
     rejection = state.tally.rejection
-    if target_observation.done and approvers:
-        # The operator sees only the result. Somebody other than the requester may have caused it.
-        result = "The change has since been made."
-        if target_observation.gone:
-            result = "The target has since been deleted."
-        message = f"Approved by {join_names_with_and(approvers)}. {result}"
-        if rejection:
-            message += f" {rejection.reviewer}'s rejection did not prevent that."
-        return RequestOutcome(Outcome.EXECUTED, message)
-    if state.phase is not RequestPhase.REJECTED and target_observation.gone:
-        return RequestOutcome(Outcome.EXPIRED, sentences.TARGET_DELETED, cause=Cause.TARGET_DELETED)
-    is_open_access = state.phase is RequestPhase.USABLE and request.target.is_write_access
-    if why_approval_unneeded and (state.phase is RequestPhase.PENDING or is_open_access):
-        message = f"Approval is no longer needed: {why_approval_unneeded}."
-        return RequestOutcome(Outcome.EXPIRED, message, REASON_NOT_NEEDED)
+    approvers = list_approvers(request, state, snapshot)
     match state.phase:
-        case RequestPhase.PENDING | RequestPhase.USABLE if target_observation.changed:
-            return RequestOutcome(
-                Outcome.EXPIRED,
-                "The target object has changed, so this request has ended. If the change is still needed, run the command again to create a new request.",
-                REASON_TARGET_CHANGED,
-            )
         case RequestPhase.PENDING:
             return RequestOutcome(Outcome.PENDING, _describe_pending_request(request, state))
         case RequestPhase.USABLE:
@@ -181,11 +76,34 @@ def determine_change_request_outcome(
             assert rejection is not None
             comment = quote_comment(rejection.comment) or "no comment"
             message = f"{rejection.reviewer} rejected it: {comment}"
-            if target_observation.gone:
+            if seen.gone:
                 message = f"The target has been deleted, although {message}"
             return RequestOutcome(Outcome.REJECTED, message)
+        case RequestPhase.ENDED if state.cause is Cause.EXECUTED:
+            # The operator sees only the result. Somebody other than the requester may have caused it.
+            result = "The change has since been made."
+            if seen.gone:
+                result = "The target has since been deleted."
+            message = f"Approved by {join_names_with_and(approvers)}. {result}"
+            if rejection:
+                message += f" {rejection.reviewer}'s rejection did not prevent that."
+            return RequestOutcome(Outcome.EXECUTED, message)
         case RequestPhase.ENDED:
-            return RequestOutcome(Outcome.EXPIRED, f"{state.why[:1].upper()}{state.why[1:]}.")
+            return _describe_expired_request(state)
+
+
+def _describe_expired_request(state: RequestState) -> RequestOutcome:
+    message = f"{state.why[:1].upper()}{state.why[1:]}."
+    match state.cause:
+        case Cause.TARGET_CHANGED:
+            message = "The target object has changed, so this request has ended. If the change is still needed, run the command again to create a new request."
+            return RequestOutcome(Outcome.EXPIRED, message, Cause.TARGET_CHANGED.value, state.cause)
+        case Cause.NOT_NEEDED:
+            return RequestOutcome(Outcome.EXPIRED, message, Cause.NOT_NEEDED.value, state.cause)
+        case Cause.TARGET_DELETED:
+            return RequestOutcome(Outcome.EXPIRED, sentences.TARGET_DELETED, cause=state.cause)
+        case _:
+            return RequestOutcome(Outcome.EXPIRED, message, cause=state.cause)
 
 
 def _describe_approved_request(
@@ -283,7 +201,7 @@ def build_change_request_status_update(
             message=request_outcome.message,
         ),
     )
-    return StatusReport("changerequests", request.meta, conditions, fields)
+    return StatusReport("changerequests", request.meta, conditions, fields, needs_same_version=True)
 
 
 def _render_vote(vote: Vote) -> JsonObject:
@@ -309,6 +227,7 @@ def build_approval_status_updates(
             "approvals",
             approval.meta,
             (_build_approval_counted_condition(approval, state.tally),),
+            needs_same_version=True,
         )
 
 

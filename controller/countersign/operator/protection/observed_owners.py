@@ -10,15 +10,17 @@ delete all others, even while the webhook is down.
 import asyncio
 from collections import defaultdict
 from collections.abc import Callable, Container, Iterable
+from contextlib import suppress
 from typing import Final
 
 from countersign.api.data_owners import ObservedOwners
 from countersign.api.names import GROUP
 from countersign.api.protected_kinds import DATA_KINDS
-from countersign.api.types import GroupResource, ProtectedEnvironment, Target
-from countersign.cache.owners import OwnerResolver, trim_to_followed_owners
+from countersign.api.types import GroupResource, Target
+from countersign.cache.owners import MAX_OWNERS, OwnerResolver, trim_to_followed_owners
 from countersign.kube.cel import quote_string_list
-from countersign.kube.document import JsonObject, get_list, get_uid
+from countersign.kube.document import JsonObject, get_list, get_namespaced_name, get_uid
+from countersign.kube.words import format_truncated_list
 from countersign.operator.reports import Condition
 
 MAX_OBJECTS_PER_KIND: Final = 200
@@ -64,6 +66,8 @@ class OwnerTracker:
         self._unreadable_kinds: set[str] = set()
         self._kinds: frozenset[GroupResource] = frozenset()
         self.observed = ObservedOwners()
+        self.with_too_many_owners: set[str] = set()
+        """The names of the objects whose owners the search has not followed to the end."""
 
     def handle_watch_event(self, event: str, document: JsonObject) -> None:
         key = get_uid(document)
@@ -77,13 +81,16 @@ class OwnerTracker:
 
     async def run(self) -> None:
         """Run forever."""
+        loop = asyncio.get_running_loop()
+        scanned_at = loop.time()
         while True:
-            try:
-                await asyncio.wait_for(
-                    self._has_new_objects.wait(),
-                    _RESCAN_INTERVAL_AFTER_ERROR if self._unreadable_kinds else _RESCAN_INTERVAL,
-                )
-            except TimeoutError:
+            # Events do not postpone the scan, since a busy cluster has them all the time.
+            interval = _RESCAN_INTERVAL_AFTER_ERROR if self._unreadable_kinds else _RESCAN_INTERVAL
+            with suppress(TimeoutError):
+                async with asyncio.timeout_at(scanned_at + interval):
+                    await self._has_new_objects.wait()
+            if loop.time() >= scanned_at + interval:
+                scanned_at = loop.time()
                 self._start_rescan()
             if await self.resolve_new_owners():
                 await asyncio.sleep(_PAUSE_AFTER_CHANGE)
@@ -93,6 +100,7 @@ class OwnerTracker:
         self._owners_before_rescan = self._owners
         self._owners = set()
         self._unreadable_kinds = set()
+        self.with_too_many_owners = set()
         self._new = dict(self._owned)
 
     async def resolve_new_owners(self) -> bool:
@@ -107,6 +115,8 @@ class OwnerTracker:
                 owner for owner in above.owners if owner.kind not in self._protected_kinds
             )
             self._unreadable_kinds.update(above.unreadable)
+            if above.is_too_long:
+                self.with_too_many_owners.add(get_namespaced_name(document).lstrip("/"))
             is_incomplete |= above.is_worth_retrying
         if is_incomplete:  # A failed read hides the owners above it, so do not forget any.
             self._owners |= earlier
@@ -117,8 +127,16 @@ class OwnerTracker:
         self._wake()
         return True
 
-    def build_data_owners_known_condition(self, _: ProtectedEnvironment) -> Condition:
-        """The condition `DataOwnersKnown` for the environment `default`."""
+    def build_data_owners_known_condition(self, workloads: OwnerTracker) -> Condition:
+        """The condition `DataOwnersKnown`. This tracker is that of the PVCs and namespaces."""
+        if names := self.with_too_many_owners | workloads.with_too_many_owners:
+            sentence = (
+                f"Countersign follows only {MAX_OWNERS} direct and indirect owners of an object, and agents may delete the others without approval. "
+                f"Remove ownerReferences from these PVCs, namespaces or workloads, or from their owners: {format_truncated_list(sorted(names))}."
+            )
+            return Condition(
+                "DataOwnersKnown", holds=False, reason="TooManyOwners", message=sentence
+            )
         if self._unreadable_kinds:
             kinds = ", ".join(sorted(self._unreadable_kinds))
             sentence = (

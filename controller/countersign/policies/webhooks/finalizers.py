@@ -30,7 +30,7 @@ _FINALIZERS: Final = "metadata.finalizers"
 _MAX_GROUPS_LENGTH: Final = 40_000
 
 
-def build_custom_group_rules(cluster_config: ClusterConfig, operation: str) -> list[Json]:
+def build_custom_group_rules(cluster_config: ClusterConfig, *operations: str) -> list[Json]:
     """The rule for all custom resources, or none if no finalizer can protect anything.
 
     It lists the groups while they fit, since providers object to a wildcard that fails closed.
@@ -40,14 +40,19 @@ def build_custom_group_rules(cluster_config: ClusterConfig, operation: str) -> l
         return []
     if len(",".join(groups)) > _MAX_GROUPS_LENGTH:
         groups = ["*"]
-    return [{**ResourceRule("", ["*"], [operation]).render(), "apiGroups": groups}]
+    return [{**ResourceRule("", ["*"], operations).render(), "apiGroups": groups}]
+
+
+def match_protected_object(document: CelTerm, exempt: Collection[str]) -> CelTerm:
+    """Whether a finalizer protects the request's old or new object."""
+    return _has_finalizer(document, exempt) & _is_in_scope(document)
 
 
 def match_deletion(
     kinds: Collection[GroupResource], condition: str, exempt: Collection[str]
 ) -> str:
     """CEL: a finalizer protects the object, or it is of these kinds and meets the condition."""
-    is_protected = _has_finalizer(exempt) & _is_in_scope()
+    is_protected = match_protected_object(OLD, exempt)
     is_listed = _widen_if_too_long(_is_of_kinds(kinds))
     return f"({is_listed} && ({condition}) || {is_protected.cel})"
 
@@ -55,8 +60,8 @@ def match_deletion(
 def match_evading_update(exempt: Collection[str]) -> CelTerm:
     """Whether the update removes a protecting finalizer, or gives its object an owner."""
     remaining = NEW.get_field(_FINALIZERS, [])
-    removes = _has_finalizer(exempt, lambda name: ~name.is_in(remaining))
-    return (removes | (_has_finalizer(exempt) & GAINS_OWNER_BY_AGENT)) & _is_in_scope()
+    removes = _has_finalizer(OLD, exempt, lambda name: ~name.is_in(remaining))
+    return (removes | (_has_finalizer(OLD, exempt) & GAINS_OWNER_BY_AGENT)) & _is_in_scope(OLD)
 
 
 def match_enforced_namespace(snapshot: Snapshot) -> str:
@@ -82,17 +87,19 @@ def match_enforced_namespace(snapshot: Snapshot) -> str:
 
 
 def _has_finalizer(
-    exempt: Collection[str], test: Callable[[CelTerm], CelTerm] = lambda _: ALWAYS
+    document: CelTerm,
+    exempt: Collection[str],
+    test: Callable[[CelTerm], CelTerm] = lambda _: ALWAYS,
 ) -> CelTerm:
     harmless = {*HARMLESS_FINALIZERS, *exempt}
-    return OLD.get_field(_FINALIZERS, []).exists(
+    return document.get_field(_FINALIZERS, []).exists(
         "name", lambda name: test(name) & ~name.is_in(harmless)
     )
 
 
-def _is_in_scope() -> CelTerm:
+def _is_in_scope(document: CelTerm) -> CelTerm:
     is_known = _GROUP.is_in((*BUILT_IN_GROUPS, GROUP)) | _is_of_kinds(KINDS)
-    return ~OLD.has_field("metadata.deletionTimestamp") & ~is_known
+    return ~document.has_field("metadata.deletionTimestamp") & ~is_known
 
 
 def _is_of_kinds(kinds: Collection[GroupResource]) -> CelTerm:

@@ -95,11 +95,10 @@ def test_request_stays_pending_while_its_volumes_cannot_be_retained(story, opera
 
 
 def test_volume_bound_after_the_approval_is_also_retained(story, operator):
-    story.world.create("persistentvolumeclaims", "new", namespace="payments", spec={})
+    pvc = story.world.create("persistentvolumeclaims", "new", namespace="payments", spec={})
     request = request_and_approve_deletion(story)
     reconcile_with_retention(operator)
-    story.world.delete("persistentvolumeclaims", "new", namespace="payments")
-    volume = create_bound_pvc(story.world, "new")
+    volume = create_bound_pvc(story.world, "new", uid=pvc["metadata"]["uid"])
     assert story.delete().reason is Reason.NOT_KEPT
     reconcile_with_retention(operator, after=timedelta(seconds=2))
     assert get_retention_state(story.world, volume) == ("Retain", True)

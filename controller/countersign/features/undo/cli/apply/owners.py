@@ -11,16 +11,16 @@ from typing import Final
 from countersign.cli.cluster.kubectl import KubectlError
 from countersign.features.undo.cli.context import Context
 from countersign.features.undo.cli.plan.step import UndoStep
-from countersign.features.undo.cli.read.dependents import identify_owner, read_owner
+from countersign.features.undo.cli.read.dependents import read_owner
 from countersign.features.undo.history.entry import ObjectLocation
 from countersign.kube.document import (
     JsonObject,
     get_list,
     get_owner_uids,
-    get_string,
     get_uid,
     is_terminating,
 )
+from countersign.kube.owner_references import OwnerReference, parse_owner_reference
 from countersign.presentation.text import Caution
 
 _SHORT_LIVED: Final = ("Pod", "Job.batch")
@@ -54,12 +54,12 @@ class Owners:
         """Returns the old ownerReferences whose owners exist, each with its live UID."""
         references: list[JsonObject] = []
         for old in get_list(step.wanted, "metadata", "ownerReferences"):
-            owner = self._find_owner(step, old)
+            owner = self._find_owner(step, parse_owner_reference(old))
             if owner and not is_terminating(owner):
                 references.append({**old, "uid": get_uid(owner)})
         return references
 
-    def _find_owner(self, step: UndoStep, old: JsonObject) -> JsonObject:
+    def _find_owner(self, step: UndoStep, old: OwnerReference) -> JsonObject:
         """Returns the live object that the `old` ownerReference should point to, or an empty one.
 
         If the old owner has a step, that is whatever has its name now. Otherwise it is the
@@ -70,21 +70,19 @@ class Owners:
         which has got an empty PVC. The restored PVC then belongs to that new database.
         """
         replaces_claim = step.is_claim and self._context.options.replace
-        if replaces_claim and identify_owner(old).kind in _SHORT_LIVED:
+        if replaces_claim and old.qualified_kind in _SHORT_LIVED:
             return {}  # The PVC would soon be deleted with that Pod or Job.
-        uid = get_string(old, "uid")
-        if uid in self._places_by_old_uid:
-            return self._current[self._places_by_old_uid[uid]]
+        if old.uid in self._places_by_old_uid:
+            return self._current[self._places_by_old_uid[old.uid]]
         namesake = self._read_namesake(step.place.namespace, old)
         # If there is no newer PVC, any namesake will do: an interrupted run may have deleted it.
         newer = self._live_at_start.get(step.place)
         is_successor = replaces_claim and (not newer or get_uid(namesake) in get_owner_uids(newer))
-        return namesake if is_successor or get_uid(namesake) == uid else {}
+        return namesake if is_successor or get_uid(namesake) == old.uid else {}
 
-    def _read_namesake(self, namespace: str, reference: JsonObject) -> JsonObject:
+    def _read_namesake(self, namespace: str, reference: OwnerReference) -> JsonObject:
         """Returns the live object that the reference names, or {} if it is absent or forbidden."""
-        kind, name = identify_owner(reference)
-        key = (namespace, kind, name)
+        key = (namespace, reference.qualified_kind, reference.name)
         # Steps run concurrently. Those with the same owner share one read, and one warning.
         with self._read_locks.setdefault(key, Lock()):
             if key in self._namesakes:
@@ -96,7 +94,7 @@ class Owners:
                     raise
                 self._namesakes[key] = {}
                 warning = (
-                    f"Warning: the owner {kind} {name} cannot be read, "
+                    f"Warning: the owner {reference.qualified_kind} {reference.name} cannot be read, "
                     f"so its objects are restored without it: {error}"
                 )
                 self._context.terminal.print_line(Caution(warning))

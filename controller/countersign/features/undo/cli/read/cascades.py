@@ -11,7 +11,6 @@ from datetime import datetime
 from typing import Final
 
 from countersign.cli.cluster.kubectl import KubectlClient
-from countersign.features.undo.cli.read.dependents import identify_owner
 from countersign.features.undo.cli.read.history import (
     CLUSTER_SCOPE,
     History,
@@ -26,7 +25,8 @@ from countersign.features.undo.history.entry import HistoryEntry
 from countersign.features.undo.history.evidence import RecordedChange
 from countersign.features.undo.history.kinds import DEFINITIONS, RECREATED_BY_CONTROLLERS
 from countersign.features.undo.history.manifests import drop_status_conditions_set_since
-from countersign.kube.document import get_list, get_mapping, get_string, get_uid
+from countersign.kube.document import get_mapping, get_string, get_uid
+from countersign.kube.owner_references import list_owners
 from countersign.kube.times import render_time
 
 _BUILT_IN_ACCOUNTS: Final = "system:serviceaccount:kube-system:"
@@ -68,12 +68,11 @@ def _find_definitions_of_lost_owners(
         definitions_by_kind[kind].append(change.entry)
     definition_by_owner = {}
     for change in reader.load_bodies(history, orphans):
-        for owner in get_list(change.body, "object", "metadata", "ownerReferences"):
-            uid = get_string(owner, "uid")
-            nearby = _select_near(definitions_by_kind[identify_owner(owner).kind], [change.entry])
-            if nearby and uid not in cascades.deletions:
+        for owner in list_owners(get_mapping(change.body, "object")):
+            nearby = _select_near(definitions_by_kind[owner.qualified_kind], [change.entry])
+            if nearby and owner.uid not in cascades.deletions:
                 nearest = min(nearby, key=lambda entry: abs(entry.at - change.entry.at))
-                definition_by_owner[uid] = nearest.uid
+                definition_by_owner[owner.uid] = nearest.uid
     return definition_by_owner
 
 

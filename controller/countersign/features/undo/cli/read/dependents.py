@@ -2,7 +2,6 @@
 
 from collections.abc import Collection, Sequence
 from functools import cache, partial
-from typing import NamedTuple
 
 from countersign.cli.cluster.kubectl import KubectlClient, KubectlError, run_concurrently
 from countersign.features.undo.cli.read.kinds import ServedKinds
@@ -11,13 +10,12 @@ from countersign.features.undo.history.entry import ObjectLocation
 from countersign.features.undo.history.kinds import CLAIMS, is_ephemeral_object
 from countersign.kube.document import (
     JsonObject,
-    get_list,
     get_name,
     get_namespace,
     get_owner_uids,
-    get_string,
     get_uid,
 )
+from countersign.kube.owner_references import OwnerReference, list_owners
 
 
 class LiveOwnership:
@@ -28,23 +26,10 @@ class LiveOwnership:
         self.read_dependents = partial(read_dependents, cluster)
 
 
-def read_owner(cluster: KubectlClient, namespace: str, reference: JsonObject) -> JsonObject:
-    """Returns the object with an ownerReference's kind and name, or {}. Raises KubectlError."""
-    kind, name = identify_owner(reference)
-    owners = get_existing_objects(cluster, kind, [name], namespace)
+def read_owner(cluster: KubectlClient, namespace: str, owner: OwnerReference) -> JsonObject:
+    """Returns the object with an owner's kind and name, or {}. Raises KubectlError."""
+    owners = get_existing_objects(cluster, owner.qualified_kind, [owner.name], namespace)
     return owners[0] if owners else {}
-
-
-class OwnerName(NamedTuple):
-    kind: str
-    name: str
-
-
-def identify_owner(reference: JsonObject) -> OwnerName:
-    """Returns an ownerReference's kind with its group, such as `Deployment.apps`, and its name."""
-    group = get_string(reference, "apiVersion").rpartition("/")[0]
-    kind = f"{get_string(reference, 'kind')}.{group}".rstrip(".")
-    return OwnerName(kind, get_string(reference, "name"))
 
 
 def find_owners_of_claims(
@@ -57,19 +42,18 @@ def find_owners_of_claims(
     """
     claims = ObjectLocation("", "v1", CLAIMS, namespace, "")
     uids: set[str] = set()
-    # Not by UID, so that a reference with a false name does not hide the owner of its UID.
-    followed: set[tuple[str, OwnerName]] = set()
+    followed: set[tuple[str, OwnerReference]] = set()
     try:
         listed = list_all_pages(cluster, claims.collection_path)
         dependents = [claim for claim in listed if get_uid(claim) not in ignored]
         while dependents:
             dependent = dependents.pop()
-            for owner in get_list(dependent, "metadata", "ownerReferences"):
+            for owner in list_owners(dependent):
                 # Skip pods: a PVC that a pod owns is an ephemeral volume, meant to go with the pod.
-                if owner["kind"] == "Pod":
+                if owner.kind == "Pod":
                     continue
-                uids.add(owner["uid"])
-                key = (get_namespace(dependent), identify_owner(owner))
+                uids.add(owner.uid)
+                key = (get_namespace(dependent), owner)
                 if key not in followed:
                     followed.add(key)
                     dependents.append(read_owner(cluster, get_namespace(dependent), owner))

@@ -17,7 +17,8 @@ from countersign.features.undo.cli.read.dependents import read_owner
 from countersign.features.undo.cli.read.live import try_reading_live_objects
 from countersign.features.undo.cli.read.presence import LiveObjects
 from countersign.features.undo.history.entry import ObjectLocation
-from countersign.kube.document import JsonObject, get_list, get_mapping
+from countersign.kube.document import JsonObject, get_mapping
+from countersign.kube.owner_references import list_owners
 
 _SECONDS_FOR_CONTROLLERS: Final = 5
 
@@ -64,8 +65,7 @@ def _is_change_expected(cluster: KubectlClient, secret: UndoStep, plan: Sequence
 
 def _read_owner(cluster: KubectlClient, secret: UndoStep, kind: str) -> JsonObject:
     """Returns the Secret's live owner of this kind. It is empty if that is absent or unreadable."""
-    references = get_list(secret.wanted, "metadata", "ownerReferences")
-    reference = next(reference for reference in references if reference.get("kind") == kind)
+    reference = next(owner for owner in list_owners(secret.wanted) if owner.kind == kind)
     try:
         return read_owner(cluster, secret.place.namespace, reference)
     except KubectlError:
