@@ -208,8 +208,8 @@ class GraphRun(ExitStack):
             for step in self.random.choices(list(steps), list(steps.values()), k=STEPS):
                 step()
                 self.check()
+        self.check()  # A long cascade may have needed more time.
         self.agent_deletes_namespace()
-        self.check()
 
     def let_agent_in(self, *, has_own_work, is_cluster_wide):
         self.cluster.namespace(
