@@ -140,6 +140,23 @@ def test_target_is_still_checked_after_the_clock_was_set_back(story, operator):
     assert get_end(reconcile_from_cache(operator)) == ("Expired", "TargetChanged")
 
 
+def test_target_is_read_every_second_although_each_pass_takes_time(story, operator, monkeypatch):
+    create_object(story, "deployments", by=None)
+    approve_deletion(story, "deployments")
+    reconcile_from_cache(operator)
+    confirm = operator.lifecycle._observer.confirm_missing_agents
+
+    async def confirm_slowly(*arguments):
+        operator.clock.forward(SECOND / 4)
+        return await confirm(*arguments)
+
+    monkeypatch.setattr(operator.lifecycle._observer, "confirm_missing_agents", confirm_slowly)
+    reconcile_from_cache(operator)
+    monkeypatch.undo()
+    update_web(story, minReadySeconds=1)
+    assert reconcile_from_cache(operator, after=SECOND * 3 / 4)["outcome"] == "Expired"
+
+
 def test_late_watch_event_does_not_write_over_an_end(story, operator):
     create_object(story, "deployments", by=None)
     request = approve_deletion(story, "deployments")

@@ -22,9 +22,7 @@ from countersign.decision.snapshot import Snapshot
 from countersign.kube.api import Clock
 from countersign.kube.document import JsonObject, get_name, get_namespace
 from countersign.kube.errors import CannotDecideError
-from countersign.operator.change_request.status import (
-    list_approvers,
-)
+from countersign.operator.change_request.status import list_approvers
 
 _log = logging.getLogger(__name__)
 
@@ -44,6 +42,7 @@ class RequestObserver:
         self._live = live
         self._clock = clock
         self._wake = wake
+        self._pass_began = 0.0
         # For each change request: the monotonic time of the last read of its target, and whether
         # that read succeeded.
         self._last_live_read: dict[str, tuple[float, bool]] = {}
@@ -92,8 +91,9 @@ class RequestObserver:
         """A number that changes when the namespace that the request deletes may gain a PVC."""
         return self._pvc_events.get(request.target.name) if request.deletes_namespace else None
 
-    def track_requests(self, snapshot: Snapshot, now: datetime) -> None:
-        """Call this before each pass."""
+    def begin_pass(self, snapshot: Snapshot, now: datetime, began: float) -> None:
+        """`began` is the monotonic time at `now`. Reads are timed by it, like the passes."""
+        self._pass_began = began
         self._pvc_events = {
             request.target.name: self._pvc_events.get(request.target.name, 0)
             for request in snapshot.requests.values()
@@ -172,14 +172,13 @@ class RequestObserver:
             return TargetObservation(done=True)
         if not self._needs_live_read(request, state, snapshot):
             return NOTHING_SEEN
-        began = self._clock.monotonic()
         try:
             live = await self._live.read_target(request.target, timeout=_LIVE_TIMEOUT)
         except CannotDecideError as error:
-            self._last_live_read[request.meta.name] = (began, False)
+            self._last_live_read[request.meta.name] = (self._pass_began, False)
             _log.warning("the target of %s: %s", request.meta.name, error)
             return NOTHING_SEEN
-        self._last_live_read[request.meta.name] = (began, True)
+        self._last_live_read[request.meta.name] = (self._pass_began, True)
         return observe_target(live, request)
 
     def _has_watch_shown_change(self, request: ChangeRequest) -> bool:
@@ -204,4 +203,4 @@ class RequestObserver:
         read_at, was_readable = self._last_live_read[request.meta.name]
         is_approved = state.tally.quorum_at is not None
         interval = POLL_INTERVAL_APPROVED if is_approved and was_readable else POLL_INTERVAL
-        return self._clock.monotonic() >= read_at + interval.total_seconds()
+        return self._pass_began >= read_at + interval.total_seconds()

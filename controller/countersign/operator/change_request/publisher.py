@@ -18,9 +18,7 @@ from countersign.api.status import (
 )
 from countersign.api.status_types import Cause
 from countersign.api.types import ChangeRequest
-from countersign.decision.quorum import (
-    RequestState,
-)
+from countersign.decision.quorum import RequestState
 from countersign.decision.snapshot import Snapshot
 from countersign.kube.api import Clock
 from countersign.kube.document import Json, JsonObject

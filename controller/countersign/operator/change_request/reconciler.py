@@ -15,9 +15,7 @@ from datetime import datetime, timedelta
 from typing import Final
 
 from countersign.api.outcomes import Outcome
-from countersign.api.status import (
-    read_change_request_progress,
-)
+from countersign.api.status import read_change_request_progress
 from countersign.api.types import ChangeRequest
 from countersign.decision.open_requests import (
     explain_why_approval_is_no_longer_needed,
@@ -42,10 +40,7 @@ from countersign.operator.change_request.observer import (
     RequestObserver,
 )
 from countersign.operator.change_request.publisher import StatusDraft, StatusPublisher
-from countersign.operator.change_request.status import (
-    FINAL_OUTCOMES,
-    describe_outcome,
-)
+from countersign.operator.change_request.status import FINAL_OUTCOMES, describe_outcome
 from countersign.operator.status import StatusWriter
 
 _log = logging.getLogger(__name__)
@@ -101,7 +96,7 @@ class ChangeRequestReconciler:
         """
         now = self._clock.now()
         began = self._clock.monotonic()
-        self._observer.track_requests(snapshot, now)
+        self._observer.begin_pass(snapshot, now, began)
         if self._last_snapshot is not snapshot:
             # An AgentIdentity, a Reviewer or an environment may have changed: every request is due.
             self._last_snapshot = snapshot
