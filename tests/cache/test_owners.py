@@ -169,3 +169,15 @@ async def test_cluster_scoped_target_has_the_pvcs_that_are_or_may_yet_be_proven_
     family.busy = {"databases"}
     found = await family.count_losses("Team/a", kind="teams.example.com", namespaces=("shop",))
     assert found.pvcs == ("shop/claim1",)
+
+
+async def test_owned_namespace_is_a_dependent_so_that_reviewers_see_it():
+    graph = OwnershipGraph(shop="Team/a", billing="Team/a", other="Team/b")
+    one, both = [
+        await graph.count_losses("Team/a", kind="teams.example.com", namespaces=names)
+        for names in (["shop", "other"], ["shop", "billing"])
+    ]
+    assert [(each.resource, each.name) for each in one.dependents.listed] == [
+        ("namespaces", "shop")
+    ]
+    assert both.exceed(one)

@@ -382,8 +382,6 @@ class GraphRun(ExitStack):
             node.may_go |= uid in shown
             if target["resource"] == "namespaces" and f"/{self.namespace}/" in node.url:
                 node.may_go |= node.kind != PVC or node.reference["name"] in str(request["status"])
-            if node.kind == "Namespace" and target["resource"] == "tenants":
-                node.may_go |= node.reference["name"] in str(request)
         status = self.cluster.wait_for_status(name, is_settled, "a decision")
         return status["outcome"] == "Approved"
 

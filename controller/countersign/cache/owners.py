@@ -302,12 +302,16 @@ async def find_owned_pvcs(
 
     # An OpenShift Project is the same object as its Namespace, with the same UID.
     deleted = {
-        get_name(each)
+        get_name(each): get_uid(each)
         for each in namespaces
         if get_uid(each) == target.uid or await is_owned_by_target(each)
     }
     going = []
-    dependents = []
+    dependents = [
+        Dependent("", "v1", "namespaces", name, "", uid)
+        for name, uid in deleted.items()
+        if uid != target.uid
+    ]
     touched = {*deleted}
     for claim in pvcs:
         namespace, name = get_namespace(claim), get_name(claim)

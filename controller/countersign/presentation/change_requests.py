@@ -60,21 +60,16 @@ def find_covering_deletions(
 
 
 def _deletes(request: RequestView, target: TargetView) -> bool:
-    """Whether it deletes the target, or the target's namespace, CRD or owner."""
+    """Whether it deletes the target, its namespace or its CRD, directly or through an owner."""
     if not request.is_deletion:
         return False
-    if request.target.is_namespace and request.target.name == target.namespace:
-        return True
-    if (
-        request.target.resource == "customresourcedefinitions"
-        and request.target.name == target.kind
-    ):
-        return True
+    namespace = TargetView("", "namespaces", "", "", target.namespace)
+    crd = TargetView("apiextensions.k8s.io", "customresourcedefinitions", "", "", target.kind)
     owned = [
         TargetView(each.group, each.resource, "", each.namespace, each.name)
         for each in request.dependents.listed
     ]
-    return target in (request.target, *owned)
+    return not {target, namespace, crd}.isdisjoint([request.target, *owned])
 
 
 def adds_only_self_confirmation_keys(change_request: RequestView) -> bool:
