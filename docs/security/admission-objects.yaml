@@ -784,6 +784,12 @@ admissionObjects:
         || !(old.?served.orValue(false))))))
         || object.?spec.conversion != oldObject.?spec.conversion)
         || (request.operation in ["CREATE", "UPDATE"]
+        && kind in ["customresourcedefinitions"])
+        && object.?spec.names.listKind.hasValue()
+        && !(object.?spec.names.listKind.orValue("") == (object.?spec.names.kind.orValue("") + "List"))
+        && (oldObject == null
+        || object.?spec.names != oldObject.?spec.names)
+        || (request.operation in ["CREATE", "UPDATE"]
         && kind in ["persistentvolumes"])
         && !(object.?spec.persistentVolumeReclaimPolicy.orValue("Retain") == "Retain")
         && (oldObject == null

@@ -58,6 +58,7 @@ Fields that delete data:
 - Agents may not add ownerReferences to existing objects, or to new objects that hold data
 - Agents may not create a protected object with this owner, or leave it only such owners
 - Agents may not remove a version of a CRD
+- Agents may not give a CRD its own spec.names.listKind
 - Agents may not put ownerReferences into volumeClaimTemplates
 - Agents may not name Kubernetes' controllers as the field manager of a PVC
 - Agents may not remove finalizers that protect data

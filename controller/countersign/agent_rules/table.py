@@ -80,6 +80,7 @@ _FLUX_STATUSES: Final = [
 """Flux prunes what the inventory in a status lists, and downloads the artifact that a status names.
 """
 
+_LIST_KIND: Final = "spec.names.listKind"
 _VOLUMES: Final = ["persistentvolumes"]
 _STATEFUL_SETS: Final = [ResourceRule("apps", ["statefulsets"], _UPDATE)]
 _WORKLOADS: Final = [
@@ -217,6 +218,19 @@ _AGENT_RULES: Final = (
         f"since Kubernetes may then delete what its objects own. {_ASK_SPONSOR}",
         OLD.get_field("spec.versions", []).exists("old", _loses_version)
         | has_field_changed("spec.conversion"),
+        denies_in_audit=True,
+    ),
+    # A new kind Allow would make the garbage collector look for an owner of the kind AllowList in
+    # the wrong place (client-go, restmapper/discovery.go). With the usual listKind, Kubernetes sees
+    # that conflict, and does not serve the new kind.
+    AgentRule(
+        "DefinitionListKind",
+        build_rules_for_kinds([CRDS], _WRITE),
+        "Agents may not give a CRD its own spec.names.listKind, since Kubernetes may then delete what another kind's objects own. "
+        "Retry without that field.",
+        NEW.has_field(_LIST_KIND)
+        & ~NEW.get_field(_LIST_KIND).equals(NEW.get_field("spec.names.kind") + "List")
+        & (IS_NEW | has_field_changed("spec.names")),
         denies_in_audit=True,
     ),
     AgentRule(
