@@ -1090,6 +1090,9 @@ admissionObjects:
         "scyllaclusters", "superstreams", "tcproutes", "tenants", "tidbclusters", "tlsroutes", "udproutes", "vitessclusters",
         "volumes"]
         && !(request.resource.group + "/" + kind in ["postgresql.cnpg.io/databases"]))
+        && (oldObject == null
+        || oldObject.?metadata.ownerReferences.hasValue()
+        && object.?metadata.ownerReferences != oldObject.?metadata.ownerReferences)
         && object.?metadata.ownerReferences.orValue([]).exists(new, !(((request.?resource.group.orValue("") + "/") +
         request.resource.resource) in ["/services", "apps/daemonsets", "apps/deployments", "apps/statefulsets",
         "batch/cronjobs", "networking.k8s.io/ingresses"]
@@ -1105,12 +1108,6 @@ admissionObjects:
         "storagemigration.k8s.io", "v1"])
         && !(((new.?apiVersion.orValue("").split("/")[0] + "/") + new.?kind.orValue("").lowerAscii()) in
         ["argoproj.io/workflow", "batch/job", "tekton.dev/pipelinerun", "tekton.dev/taskrun", "v1/pod"]))))
-        && (oldObject == null
-        || oldObject.?metadata.ownerReferences.orValue([]).exists(old,
-        !(object.?metadata.ownerReferences.orValue([]).exists(new, old.?apiVersion.orValue("") == new.?apiVersion.orValue("")
-        && !((!(old.?kind.orValue("") == new.?kind.orValue(""))
-        || !(old.?name.orValue("") == new.?name.orValue(""))
-        || !(old.?uid.orValue("") == new.?uid.orValue(""))))))))
         || (request.operation in ["UPDATE"]
         && kind in ["applications", "applicationsets", "cassandradatacenters", "cephblockpools", "cephclusters",
         "cephfilesystems", "cephobjectstores", "clickhouseinstallations", "clusters", "cronworkflows",
@@ -1504,6 +1501,9 @@ admissionObjects:
         || (request.operation in ["UPDATE"]
         || kind in ["cronjobs", "daemonsets", "deployments", "deviceclasses", "ingressclasses", "ingresses", "nodes",
         "priorityclasses", "runtimeclasses", "services", "statefulsets", "storageclasses", "volumeattributesclasses"])
+        && (oldObject == null
+        || oldObject.?metadata.ownerReferences.hasValue()
+        && object.?metadata.ownerReferences != oldObject.?metadata.ownerReferences)
         && object.?metadata.ownerReferences.orValue([]).exists(new, !(((request.?resource.group.orValue("") + "/") +
         request.resource.resource) in ["/services", "apps/daemonsets", "apps/deployments", "apps/statefulsets",
         "batch/cronjobs", "networking.k8s.io/ingresses"]
@@ -1519,12 +1519,6 @@ admissionObjects:
         "storagemigration.k8s.io", "v1"])
         && !(((new.?apiVersion.orValue("").split("/")[0] + "/") + new.?kind.orValue("").lowerAscii()) in
         ["argoproj.io/workflow", "batch/job", "tekton.dev/pipelinerun", "tekton.dev/taskrun", "v1/pod"]))))
-        && (oldObject == null
-        || oldObject.?metadata.ownerReferences.orValue([]).exists(old,
-        !(object.?metadata.ownerReferences.orValue([]).exists(new, old.?apiVersion.orValue("") == new.?apiVersion.orValue("")
-        && !((!(old.?kind.orValue("") == new.?kind.orValue(""))
-        || !(old.?name.orValue("") == new.?name.orValue(""))
-        || !(old.?uid.orValue("") == new.?uid.orValue(""))))))))
         || (request.operation in ["UPDATE"])
         && ((["app.kubernetes.io/instance", "argocd.argoproj.io/instance", "cleanup.kyverno.io/ttl",
         "kustomize.toolkit.fluxcd.io/force"].exists(key, key in object.?metadata.labels.orValue({})

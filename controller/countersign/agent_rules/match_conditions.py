@@ -191,7 +191,7 @@ def _build_finalizer_entries(
         return
     exempt = cluster_config.exempt_finalizers
     by_update = ~IS_NEW & match_evading_update(exempt)
-    by_owner = OWNER_RULE.when & match_protected_object(NEW, exempt)
+    by_owner = match_protected_object(NEW, exempt) & OWNER_RULE.when
     evades = by_update | by_owner
     condition = build_named_match_condition(
         "evades-a-finalizer", f"{evades.cel} && {cluster_config.is_enforced_cel}"

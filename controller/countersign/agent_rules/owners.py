@@ -31,8 +31,15 @@ from countersign.decision.coverage import find_environments_for_deletion
 from countersign.decision.request import Operation
 from countersign.kube.document import JsonObject, get_list
 from countersign.kube.owner_references import parse_owner_reference
-from countersign.kube.terms import IS_NEW, RESOURCE, CelTerm, make_variable_term
-from countersign.policies.data_deletion import LOSES_OWNER, OWNERS
+from countersign.kube.terms import (
+    IS_NEW,
+    OLD,
+    RESOURCE,
+    CelTerm,
+    has_field_changed,
+    make_variable_term,
+)
+from countersign.policies.data_deletion import OWNERS
 
 _DENIAL: Final = (
     "Agents may not create a protected object with this owner, or leave it only such owners: deleting the owner would delete the object without approval. "
@@ -42,6 +49,8 @@ _GROUP: Final = make_variable_term("request").get_field("resource.group")
 _IS_FOLLOWED: Final = (_GROUP + "/" + RESOURCE).is_in(
     f"{kind.group}/{kind.resource}" for kind in FOLLOWED_KINDS
 )
+_REFERENCES: Final = "metadata.ownerReferences"
+_MAY_LOSE_OWNER: Final = OLD.has_field(_REFERENCES) & has_field_changed(_REFERENCES)
 
 
 def _get_group(owner: CelTerm) -> CelTerm:
@@ -142,7 +151,7 @@ OWNER_RULE: Final = AgentRule(
     "UnprotectedOwner",
     [PROTECTED_KINDS, LABELLED_KINDS],
     _DENIAL,
-    OWNERS.exists("new", _needs_check) & (IS_NEW | LOSES_OWNER),
+    (IS_NEW | _MAY_LOSE_OWNER) & OWNERS.exists("new", _needs_check),
     _evaluate_owners,
     lookup=RuleLookup.OWNERS,
 )

@@ -29,8 +29,8 @@ def sets_non_retain_policy(policy_path: str) -> CelTerm:
     return has_non_retain_policy(NEW, policy_path) & (IS_NEW | has_field_changed(policy_path))
 
 
-def _is_same_owner(old: CelTerm, new: CelTerm, *, by_agent: bool = True) -> CelTerm:
-    """Whether two ownerReferences name the same owner.
+def is_new_owner_reference(owner: CelTerm, *, by_agent: bool = False) -> CelTerm:
+    """Whether an ownerReference is new in this request.
 
     `blockOwnerDeletion` and `controller` are ignored, since the garbage collector changes them. So
     is the API version, which controllers upgrade. But an agent could hide an owner behind a version
@@ -41,16 +41,14 @@ def _is_same_owner(old: CelTerm, new: CelTerm, *, by_agent: bool = True) -> CelT
         api_version = reference.get_field("apiVersion")
         return api_version if by_agent else api_version.take_text_before("/")
 
-    others = (
-        ~old.get_field(member).equals(new.get_field(member)) for member in ("kind", "name", "uid")
-    )
-    return get_api(old).equals(get_api(new)) & ~join_terms_with_or(*others)
+    def is_same_owner(old: CelTerm) -> CelTerm:
+        others = (
+            ~old.get_field(member).equals(owner.get_field(member))
+            for member in ("kind", "name", "uid")
+        )
+        return get_api(old).equals(get_api(owner)) & ~join_terms_with_or(*others)
 
-
-def is_new_owner_reference(owner: CelTerm, *, by_agent: bool = False) -> CelTerm:
-    """Whether an ownerReference is new in this request."""
-    is_same = partial(_is_same_owner, new=owner, by_agent=by_agent)
-    return IS_NEW | ~OLD.get_field(_OWNERS, []).exists("old", is_same)
+    return IS_NEW | ~OLD.get_field(_OWNERS, []).exists("old", is_same_owner)
 
 
 def _get_first_statefulset_ordinal(stateful_set: CelTerm) -> CelTerm:
@@ -64,9 +62,6 @@ def _get_statefulset_end_ordinal(stateful_set: CelTerm) -> CelTerm:
 OWNERS: Final = NEW.get_field(_OWNERS, [])
 GAINS_OWNER: Final = OWNERS.exists("new", is_new_owner_reference)
 GAINS_OWNER_BY_AGENT: Final = OWNERS.exists("new", partial(is_new_owner_reference, by_agent=True))
-LOSES_OWNER: Final = OLD.get_field(_OWNERS, []).exists(
-    "old", lambda old: ~OWNERS.exists("new", partial(_is_same_owner, old))
-)
 CLAIM_TEMPLATE_GAINS_OWNER: Final = NEW.get_field(_CLAIM_TEMPLATES, []).exists(
     "claim", lambda claim: claim.has_field(_OWNERS)
 ) & (IS_NEW | has_field_changed(_CLAIM_TEMPLATES))
