@@ -52,6 +52,7 @@ SELDOM = {
         },
         ("list", "persistentvolumes."): "are they all kept, where many claims go",
         ("get", "customresourcedefinitions.apiextensions.k8s.io"): "is the target there",
+        ("get", "configmaps."): "it owns a claim or a workload",
         ("get", "pods."): "an agent enters one",
         ("list", "pods."): "a refused agent cordons a node",
         **{
@@ -163,8 +164,7 @@ def test_rbac_denied_no_request_of_the_webhook_or_operator(cluster, process):
 
     A permission that was allowed at another time is not missing, because a restarted API server
     denies everything while it loads the roles. The example.com kinds are read through a role that a
-    test removes on purpose. A ConfigMap that owns a PVC is assumed to exist because of that
-    reference.
+    test removes on purpose.
     """
     own = _list_process_requests(cluster, process)
     allowed = {
@@ -176,9 +176,7 @@ def test_rbac_denied_no_request_of_the_webhook_or_operator(cluster, process):
         if _get_authorization_decision(event) == "forbid"
     } - allowed
     assert allowed
-    assert {right for right in refused if not right[1].endswith("example.com")} <= {
-        ("get", "configmaps.")
-    }
+    assert not {right for right in refused if not right[1].endswith("example.com")}
 
 
 @pytest.mark.parametrize("process", PROCESSES)
