@@ -1,6 +1,5 @@
 """Mutations that keep the input valid JSON, so that they reach the code behind the JSON parser."""
 
-import copy
 import json
 import random
 import re
@@ -46,7 +45,7 @@ def _mutate_subtree(tree: Any, chance: random.Random) -> Any:
             case 0:
                 del items[place]
             case 1:
-                items.insert(place, copy.deepcopy(items[place]))
+                items.insert(place, items[place])
             case _:
                 items[place] = _mutate_subtree(items[place], chance)
         return items
