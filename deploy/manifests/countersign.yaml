@@ -891,7 +891,7 @@ rules:
 - apiGroups: [kube-countersign.dev]
   resources: [approvals]
   verbs: [list, watch]
-# A policy lets it patch two annotations: what the agent has tried while its request waits, and the rejection that it has verified.
+# A policy lets it patch three annotations: what the agent has tried while its request waits, the Helm uninstallation that needs it, and the rejection that it has verified.
 - apiGroups: [kube-countersign.dev]
   resources: [changerequests]
   verbs: [create, patch]
@@ -1117,6 +1117,8 @@ rules:
   verbs: [get, create]
 # The evidence of when deletions were recorded.
 - {apiGroups: [""], resources: [configmaps], resourceNames: [coverage], verbs: [update]}
+# What it has answered to agents' Helm uninstallations in the last minute.
+- {apiGroups: [""], resources: [configmaps], resourceNames: [uninstallations], verbs: [patch]}
 - apiGroups: [""]
   resources: [secrets]
   verbs: [create]

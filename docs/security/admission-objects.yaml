@@ -1985,6 +1985,7 @@ admissionObjects:
       - configmaps
       - endpoints
       - limitranges
+      - namespaces
       - nodes
       - persistentvolumeclaims
       - persistentvolumes
@@ -2025,6 +2026,11 @@ admissionObjects:
       expression: >-
         (request.userInfo.?username.orValue("").startsWith("system:serviceaccount:")
         && request.userInfo.?username.orValue("").split(":")[2] in ["agents"])
+    - name: condition-2
+      expression: >-
+        !((request.resource.group == ""
+        && request.resource.resource == "namespaces")
+        && (!oldObject.metadata.?annotations["meta.helm.sh/release-name"].hasValue()))
   - name: writes-0.history.kube-countersign.dev
     clientConfig:
       service:
@@ -2077,8 +2083,13 @@ admissionObjects:
       scope: '*'
     - apiGroups: ['']
       apiVersions: ['*']
-      operations: [CREATE]
-      resources: [pods/eviction]
+      operations: [CONNECT, CREATE, UPDATE]
+      resources:
+      - pods/attach
+      - pods/ephemeralcontainers
+      - pods/eviction
+      - pods/exec
+      - pods/resize
       scope: '*'
     - apiGroups: ['']
       apiVersions: ['*']
@@ -4272,8 +4283,9 @@ admissionObjects:
         request.resource.resource in ["changerequests"] ? (request.userInfo.?username.orValue("") ==
         "system:serviceaccount:countersign:countersign-webhook" ? (variables.newNotes[?"kube-countersign.dev/rejection"] !=
         variables.oldNotes[?"kube-countersign.dev/rejection"] ? "kube-countersign.dev/rejection" :
-        "kube-countersign.dev/meanwhile") : (variables.newNotes[?"kube-countersign.dev/withdrawn-by"] ==
-        optional.of(request.userInfo.?username.orValue("")))
+        variables.newNotes[?"kube-countersign.dev/uninstallation"] != variables.oldNotes[?"kube-countersign.dev/uninstallation"]
+        ? "kube-countersign.dev/uninstallation" : "kube-countersign.dev/meanwhile") :
+        (variables.newNotes[?"kube-countersign.dev/withdrawn-by"] == optional.of(request.userInfo.?username.orValue("")))
         && (((!("kube-countersign.dev/withdrawn-by" in variables.oldNotes))
         && ((oldObject.?status.outcome.orValue("Pending") == "Pending")
         || ((oldObject.?status.outcome.orValue("Pending") == "Approved")
@@ -4284,8 +4296,9 @@ admissionObjects:
         || ((request.userInfo.?username.orValue("") in
         variables.oldNotes[?"kube-countersign.dev/sponsors"].orValue("").split("\n"))
         && (!variables.agent))))
-        || (("kube-countersign.dev/withdrawn-by" in variables.oldNotes)
-        && (variables.oldNotes[?"kube-countersign.dev/withdrawn-by"] == oldObject.?spec.requester.username)
+        || (("kube-countersign.dev/withdrawn-by" in variables.oldNotes ?
+        variables.oldNotes[?"kube-countersign.dev/withdrawn-by"] == oldObject.?spec.requester.username :
+        oldObject.?status.outcome.orValue("Pending") == "Rejected")
         && (!((oldObject.?spec.requester.username == optional.of(request.userInfo.?username.orValue("")))
         && (oldObject.?spec.requester.agents.orValue([]).size() > 0
         || !variables.agent)))

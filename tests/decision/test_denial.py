@@ -391,7 +391,7 @@ def test_denial_caused_by_the_agents_earlier_request_names_the_object_and_the_na
     answer = denial.deny_workaround_after_denial(closed, verb, attempted)
     assert expected in answer.message
     assert "what others created in the namespace payments" in answer.message
-    assert ("who can" in answer.message) is not closed.rejected
+    assert "Your sponsor (alice) can end this by withdrawing the request" in answer.message
     other = denial.deny_workaround_after_denial(
         closed, "stop", Target("apps", "v1", "replicasets", "b", "payments")
     )

@@ -22,6 +22,7 @@ from countersign.decision.follow_up import FollowUpBlock
 from countersign.decision.identify import Agent, Human, Machine
 from countersign.decision.limits import ReachedLimit
 from countersign.decision.quorum import evaluate_change_request
+from countersign.decision.stop import Stop
 from countersign.features.authorizer.rule import _format_denial_message, _resolve_denied_namespaces
 from countersign.features.undo.history import copy_rule
 from countersign.kube.decoder import Oddity
@@ -66,6 +67,9 @@ NO_REVIEWERS = replace(PENDING, tally=replace(PENDING.tally, eligible=(), remain
 CONFIRMABLE = replace(PENDING, tally=replace(PENDING.tally, confirmer="dave"))
 TEAMS = build_environment(teams=("security",))
 LACKS_TEAM = evaluate_change_request(REQUEST, build_snapshot(REQUEST, TEAMS), NOW)
+UNINSTALLATION = denial.deny_uninstallation(
+    "payments/shop", "pending-install", [denial.deny_pending_approval(CASE, REQUEST, None)]
+)
 ANSWERS = {
     denial.deny_pending_approval: (
         denial.deny_pending_approval(CASE, REQUEST, None),
@@ -132,6 +136,18 @@ ANSWERS = {
         ),
         denial.deny_workaround_after_denial(
             FollowUpBlock(REQUEST), "cordon", Target("", "v1", "nodes", "node-1")
+        ),
+    ),
+    denial.deny_while_stopped: (
+        denial.deny_while_stopped(
+            replace(CASE, operation="UPDATE", target=SECRET),
+            Stop("payments", FollowUpBlock(REQUEST)),
+        ),
+    ),
+    denial.deny_uninstallation: (UNINSTALLATION,),
+    denial.deny_rest_of_uninstallation: (
+        denial.deny_rest_of_uninstallation(
+            replace(CASE, target=SECRET), UNINSTALLATION.message, UNINSTALLATION.causes, NOW
         ),
     ),
     denial.deny_until_volumes_are_retained: (

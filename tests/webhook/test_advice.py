@@ -28,7 +28,7 @@ def test_denials_of_twenty_deletions_total_only_twenty_one_lines(story):
     assert "countersign wait" in request_deletion(story, "deployments", "web-3").message
 
 
-def test_denial_warnings_for_helm_name_each_request_and_suggest_helm_rollback(story):
+def test_denial_warnings_for_helm_name_each_request_and_how_to_finish(story):
     for name in ("web", "worker"):
         create_object(
             story,
@@ -41,8 +41,7 @@ def test_denial_warnings_for_helm_name_each_request_and_suggest_helm_rollback(st
         warned = "\n".join(answer.warnings)
         assert get_change_request_name(answer) in warned
         assert "ask the person you work for to undo the uninstall" in warned
-        assert f"deployments.apps {name} is left over" in warned
-        assert "kubectl delete" not in warned
+        assert f"finish with: kubectl delete deployments.apps {name} -n payments" in warned
         assert "rm -rf" not in warned
 
 

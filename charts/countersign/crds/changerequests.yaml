@@ -426,6 +426,11 @@ spec:
                     maxItems: 8
                     type: array
                     x-kubernetes-list-type: atomic
+                  recentChanges:
+                    minimum: 0
+                    type: integer
+                    description: How many changes the agent made in the namespace, from an hour before its request. Absent if no history could
+                      be read.
                   objectNames:
                     additionalProperties:
                       items:

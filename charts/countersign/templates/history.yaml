@@ -25,6 +25,8 @@ rules:
   verbs: [get, create]
 # The evidence of when deletions were recorded.
 - {apiGroups: [""], resources: [configmaps], resourceNames: [coverage], verbs: [update]}
+# What it has answered to agents' Helm uninstallations in the last minute.
+- {apiGroups: [""], resources: [configmaps], resourceNames: [uninstallations], verbs: [patch]}
 - apiGroups: [""]
   resources: [secrets]
   verbs: [create]

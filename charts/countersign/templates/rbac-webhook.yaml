@@ -12,7 +12,7 @@ rules:
 - apiGroups: [kube-countersign.dev]
   resources: [approvals]
   verbs: [list, watch]
-# A policy lets it patch two annotations: what the agent has tried while its request waits, and the rejection that it has verified.
+# A policy lets it patch three annotations: what the agent has tried while its request waits, the Helm uninstallation that needs it, and the rejection that it has verified.
 - apiGroups: [kube-countersign.dev]
   resources: [changerequests]
   verbs: [create, patch]

@@ -64,6 +64,8 @@ ANNOTATION_SPONSORS: Final = f"{GROUP}/sponsors"
 ANNOTATION_WITHDRAWN: Final = f"{GROUP}/withdrawn-by"
 # For reviewers: what else the agent has tried, and got a follow-up denial for
 ANNOTATION_MEANWHILE: Final = f"{GROUP}/meanwhile"
+# The Helm release whose uninstallation needs this request (api/helm.py)
+ANNOTATION_UNINSTALLATION: Final = f"{GROUP}/uninstallation"
 # The digest of the rejection that the webhook has verified
 ANNOTATION_REJECTION: Final = f"{GROUP}/rejection"
 """Annotations on a ChangeRequest (docs/reference/decision-rules.md, Who may write what).

@@ -11,6 +11,7 @@ from typing import Final
 
 from countersign.api.cloud import CloudAccount
 from countersign.api.dependents import Dependents
+from countersign.api.helm import Uninstallation
 from countersign.api.names import WRITE_ACCESS_RESOURCE
 from countersign.api.outcomes import ReviewerVerdict
 from countersign.api.usernames import casefold_username
@@ -496,6 +497,8 @@ class ChangeRequest:
     """If the outcome is `Expired`: the reason that the status gives, since `expired_at`."""
     expired_at: datetime | None = None
     withdrawn_by: str = ""
+    uninstallation: Uninstallation | None = None
+    """Set if an agent's `helm uninstall` needs this request. The statement does not cover it."""
     verified_rejection: str = ""
     """The digest of the rejection that the webhook has verified, if any."""
     sponsor_usernames: tuple[str, ...] = field(default=(), compare=False)

@@ -4,12 +4,12 @@ The webhook sees one object and not the command, so it relies on the annotations
 Helm and kubectl leave.
 """
 
-import re
 from dataclasses import dataclass
 from datetime import timedelta
 from typing import Final
 
 from countersign.api.finalizers import describe_finalizers
+from countersign.api.helm import explain_how_to_finish_pruning, read_release
 from countersign.api.names import GROUP, PERSON_PREFIX
 from countersign.api.protected_kinds import CREATOR_TRACKED_KINDS, NAMESPACES, PVCS, RUNNING_KINDS
 from countersign.api.types import ChangeRequest, Mode
@@ -23,10 +23,7 @@ from countersign.kube.words import format_truncated_list
 
 _MAX_KINDS_LISTED: Final = 3
 _SAME_COMMAND_WINDOW: Final = timedelta(seconds=10)
-_HELM_RELEASE_ANNOTATION: Final = "meta.helm.sh/release-name"
 _LAST_APPLIED_ANNOTATION: Final = "kubectl.kubernetes.io/last-applied-configuration"
-# The Helm warnings name the target, so they are left out if its name is unsafe in a shell.
-_SHELL_SAFE_NAME: Final = re.compile(r"[a-z0-9][-.a-z0-9]*")
 
 _WORKLOADS: Final = frozenset(kind for kind in RUNNING_KINDS if kind.group in ("apps", "batch"))
 
@@ -40,6 +37,8 @@ _SCALE_TO_ZERO_HINT: Final = (
 # The hint does not suggest applying the manifest again, because that would overwrite later changes,
 # such as a rotated password.
 _APPLIED_FILE_HINT: Final = "If your command has already deleted other objects, do not recreate them: ask the person you work for to undo that."
+_HALF_UNINSTALLED_HINT: Final = "If you ran helm uninstall, it may have deleted other objects. Do not delete Helm's release Secrets: ask the person you work for to undo the uninstall."
+NOTHING_UNINSTALLED: Final = "helm uninstall deletes nothing until it may delete the whole release."
 
 
 @dataclass(frozen=True, slots=True)
@@ -83,7 +82,7 @@ def build_advice(request: Request, pending: ChangeRequest, facts: DecisionFacts)
     return DenialAdvice(
         is_repeat=bool(earlier),
         sentences=(_explain_why_not_own_work(change, facts), hint),
-        helm=build_helm_warnings(change) if deletes else (),
+        helm=_build_helm_warnings(change, pending) if deletes else (),
         can_confirm=can_confirm,
         in_place=deletes and is_first_workload and can_update,
     )
@@ -136,17 +135,21 @@ def _find_requests_from_same_command(
     ]
 
 
-def build_helm_warnings(deletion: Deletion) -> tuple[str, ...]:
+def _build_helm_warnings(deletion: Deletion, pending: ChangeRequest) -> tuple[str, ...]:
     """The warnings for a denied deletion, if the target belongs to a Helm release.
 
-    The webhook cannot tell which command was run, so each warning names the one that it is for.
+    Unless the request says so, the webhook cannot tell which command was run. So each warning names
+    the one that it is for.
     """
+    if pending.uninstallation:
+        return (NOTHING_UNINSTALLED,)
+    if not read_release(deletion.annotations):
+        return ()
+    return (_HALF_UNINSTALLED_HINT, *build_pruning_warnings(deletion))
+
+
+def build_pruning_warnings(deletion: Deletion) -> tuple[str, ...]:
+    """How to finish a Helm upgrade that was denied this deletion, if the target is a release's."""
     target = deletion.target
-    if _HELM_RELEASE_ANNOTATION not in deletion.annotations:
-        return ()
-    if not _SHELL_SAFE_NAME.fullmatch(target.name):
-        return ()
-    return (
-        "If you ran helm uninstall, it may have deleted other objects. Do not delete Helm's release Secrets: ask the person you work for to undo the uninstall.",
-        f"If you ran helm upgrade with Helm 3, it reports success but will not retry this deletion. Report that {target.kind} {target.name} is left over.",
-    )
+    advice = explain_how_to_finish_pruning(str(target.kind), target.namespace, target.name)
+    return (advice,) if advice and read_release(deletion.annotations) else ()

@@ -8,6 +8,7 @@ from dataclasses import dataclass, replace
 
 from countersign.api.cloud import CloudAccount
 from countersign.api.finalizers import list_protecting_finalizers
+from countersign.api.helm import parse_record_name
 from countersign.api.names import ANNOTATION_ENVIRONMENTS, LABEL_HISTORY, LABEL_KEPT
 from countersign.api.protected_kinds import (
     CRDS,
@@ -78,7 +79,7 @@ def find_environments_for_deletion(
         return _find_environments_for_undo_data(deletion, snapshot)
 
     # Every environment protects data. Each one chooses which other kinds it protects.
-    deleted_kinds = {kind}
+    deleted_kinds = set() if _is_outdated_helm_record(deletion) else {kind}
     if losses is not None:
         deleted_kinds.update(workload.kind for workload in losses.workloads)
     destroys_data = (
@@ -115,6 +116,13 @@ def find_environments_for_deletion(
         if protects_kind(environment) or _covers_any_namespace(environment, losing_data)
     )
     return _add_default_environment(found, snapshot)
+
+
+def _is_outdated_helm_record(deletion: Deletion) -> bool:
+    """Whether it is a record that Helm deletes in ordinary upgrades, or after an uninstallation."""
+    target = deletion.target
+    record = parse_record_name(str(target.kind), target.namespace, target.name)
+    return bool(record.release) and deletion.labels.get("status", "deployed") != "deployed"
 
 
 def _covers_any_namespace(environment: ProtectedEnvironment, namespaces: list[Namespace]) -> bool:

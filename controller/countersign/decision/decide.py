@@ -293,6 +293,9 @@ def _deny(facts: DecisionFacts, environments: Environments, current: _Round | No
             return NeedsChangeRequest(environments, request, state)
         case RequestPhase.REJECTED:
             until = _compute_end_of_cool_off(state, facts.cool_off)
+            if request.uninstallation and state.tally.rejection is None:
+                # The rejected companion may be cleaned up first. No cool-off ends later than this.
+                until = request.expires_at + facts.cool_off
             if until is not None and facts.now >= until:
                 return NeedsChangeRequest(environments, request, state)
             return Rejected(environments, change_request=request, state=state, until=until)

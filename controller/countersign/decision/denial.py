@@ -33,12 +33,18 @@ from countersign.api.outcomes import TOO_FEW_REVIEWERS
 from countersign.api.protected_kinds import KINDS, NAMESPACES, REVIEWERS, get_affected_namespace
 from countersign.api.shortfalls import describe_shortfalls
 from countersign.api.types import ChangeRequest, Lockdown, Target
-from countersign.decision.advice import NO_ADVICE, UPDATE_IN_PLACE, DenialAdvice
+from countersign.decision.advice import (
+    NO_ADVICE,
+    NOTHING_UNINSTALLED,
+    UPDATE_IN_PLACE,
+    DenialAdvice,
+)
 from countersign.decision.follow_up import FollowUpBlock
 from countersign.decision.identify import Actor, Agent, Human, Machine, is_shared_agent
 from countersign.decision.limits import ReachedLimit
 from countersign.decision.quorum import ApprovalTally, RequestState
 from countersign.decision.response import AdmissionAnswer, Reason
+from countersign.decision.stop import Stop
 from countersign.kube.times import format_time
 from countersign.kube.words import format_truncated_list
 
@@ -316,37 +322,92 @@ def deny_workaround_after_denial(
     The first warning does not name `attempted`, so that kubectl prints it only once for a command
     with many objects.
     """
-    name = block.request.meta.name
     namespace = get_affected_namespace(block.request.target)
     rule = f"you may not delete, stop or evict what others created in the namespace {namespace}"
-    if block.until is None:
-        outcome = "Pending"
-        opening = f"{sentences.AWAITS_APPROVAL}: {name}."
-        then = f"While that request is pending, {rule}. Tell the person you work for, who can withdraw it."
-    else:
-        if block.rejected:
-            outcome = "Rejected"
-            words = "REJECTED BY A HUMAN"
-            lift = ""
-        else:
-            outcome = "Refused"
-            words = "WITHDRAWN BY YOU"
-            lift = ", who can end this by withdrawing the request too"
-        opening = f"{words}: {name}."
-        then = f"Until {format_time(block.until)}, {rule}. Stop, and tell the person you work for{lift}."
     # When a node drain is denied, explain that the node runs pods of the blocked namespace.
     why = ""
     if attempted.namespace != namespace:
         why = f", because the node runs pods of {namespace}"
+    not_done = f"{_NOT_DONE_BY_VERB[verb]}: {_format_kind_and_name(attempted)}{why}"
+    return _build_follow_up_denial(block, not_done, rule, helm_warnings)
+
+
+def deny_while_stopped(context: DenialContext, stop: Stop) -> AdmissionAnswer:
+    """The denial of any write by an agent that is stopped (decision/stop.py)."""
+    rule = f"you may change nothing in the namespace {stop.namespace}"
+    return _build_follow_up_denial(stop.block, context.not_done_message, rule)
+
+
+def _build_follow_up_denial(
+    block: FollowUpBlock, not_done: str, rule: str, helm_warnings: Sequence[str] = ()
+) -> AdmissionAnswer:
+    name = block.request.meta.name
+    if block.until is None:
+        outcome = "Pending"
+        words = sentences.AWAITS_APPROVAL
+        period = "While that request is pending"
+    else:
+        outcome = "Rejected" if block.rejected else "Refused"
+        words = "REJECTED BY A HUMAN" if block.rejected else "WITHDRAWN BY YOU"
+        period = f"Until {format_time(block.until)}"
+    sponsors = format_truncated_list(block.request.requester.sponsors, _MAX_NAMES_LISTED, " or ")
     answer = _build_denial(
         Reason.AFTER_REFUSAL,
         _build_causes(outcome, name, needs_human=True),
-        f"{opening} {_NOT_DONE_BY_VERB[verb]}: {_format_kind_and_name(attempted)}{why}. {then}",
+        f"{words}: {name}. {not_done}. {period}, {rule}. "
+        f"Stop, and tell the person you work for. Your sponsor ({sponsors}) can end this by withdrawing the request.",
     )
-    gist = f"{opening} Stop and tell the person you work for. For now, {rule}."
+    gist = f"{words}: {name}. Stop and tell the person you work for. For now, {rule}."
     return replace(
         answer, warnings=tuple(f"countersign: {each}" for each in (gist, *helm_warnings))
     )
+
+
+def deny_uninstallation(
+    release: str, status: str, obstacles: Sequence[AdmissionAnswer]
+) -> AdmissionAnswer:
+    """The denial of a whole `helm uninstall`. Helm shows only its warnings.
+
+    `obstacles` are the denials of its parts, the most important first. `status` is that of the
+    release's record, which stays as it is.
+    """
+    first = obstacles[0]
+    lines = [first.message.partition("\n")[0]]
+    if first.reason is Reason.PENDING:
+        opening = f"{sentences.AWAITS_APPROVAL}: {get_change_request_name(first)}."
+        lines = [f"{opening} {_REPORT_NAME_ADVICE} {_format_wait_instruction('NAME')}"]
+    lines.append(f'Not uninstalled: Helm release "{release}". {NOTHING_UNINSTALLED}')
+    if status.startswith("pending-"):
+        lines.append(
+            "The release stays pending, which blocks its next upgrade. Tell the person you work for that it must be uninstalled or rolled back."
+        )
+    waiting = {get_change_request_name(each) for each in obstacles if each.reason is Reason.PENDING}
+    if waiting:
+        names = format_truncated_list(sorted(waiting), _MAX_NAMES_LISTED)
+        lines.append(f"It waits for: {names}")
+    warnings = tuple(f"countersign: {line}" for line in lines)
+    return replace(first, message="\n".join(lines), warnings=warnings)
+
+
+def deny_rest_of_uninstallation(
+    context: DenialContext, message: str, causes: tuple[tuple[str, str], ...], until: datetime
+) -> AdmissionAnswer:
+    """The denial of what Helm sends after `deny_uninstallation`, whose message and causes it gets.
+
+    It has no warnings, since Helm has just shown them.
+    """
+    answer = _build_denial(
+        Reason.AFTER_REFUSAL,
+        causes,
+        message,
+        f"{context.not_done_message}. Until {format_time(until)}, that counts as a part of the denied uninstallation.",
+    )
+    return replace(answer, warnings=())
+
+
+def get_change_request_name(answer: AdmissionAnswer) -> str:
+    """The change request that a denial names, or ""."""
+    return dict(answer.causes).get("changeRequest", "").rpartition("/")[2]
 
 
 def deny_until_volumes_are_retained(

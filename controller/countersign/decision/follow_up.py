@@ -1,17 +1,19 @@
 """Finds the destructive requests that an agent may try after a denial.
 
 Once an agent is denied in a namespace, it cannot delete, suspend or scale to zero anything there
-that it did not create (docs/reference/decision-rules.md, Follow-up denials).
+that it did not create (docs/reference/decision-rules.md, Follow-up denials). Some denials stop all
+its writes there (stop.py).
 
 This guides well-behaved agents, and is not a security boundary. It is therefore decided from the
 cache, and nothing here ever allows a protected change.
 """
 
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
 from datetime import datetime, timedelta
 from typing import Final
 
+from countersign.api.helm import HOOK_ANNOTATION
 from countersign.api.protected_kinds import NAMESPACES
 from countersign.api.types import ChangeRequest
 from countersign.decision.identify import Agent
@@ -59,31 +61,25 @@ def find_namespaces_blocked_after_denial(
     """The agent's follow-up blocks by namespace, for all namespaces or just `only_namespace`.
 
     If several change requests block a namespace, the one that expires first is returned. An
-    approved deletion of a namespace covers everything in it, so it lifts the block. A request for
-    write access neither causes a block, nor lifts one.
+    approved deletion of a namespace covers everything in it, so it lifts the block.
     """
     blocks: dict[str, FollowUpBlock] = {}
     approved_for_deletion: set[str] = set()
-    # A block can outlast its change request, so include the requests that have recently expired.
-    queue = build_requester_queue_key(agent.key)
-    for request in snapshot.queues.list_unexpired(queue, now - _BLOCK_DURATION):
+    for request in list_recent_requests(agent, snapshot, now):
         targets_namespace = request.target.kind == NAMESPACES
         namespace = request.target.name if targets_namespace else request.target.namespace
-        if request.target.is_write_access or not _is_requested_by(request, agent):
-            continue
         if only_namespace and namespace != only_namespace:
             continue
         if namespace in blocks and not targets_namespace:
             continue  # Only a request for the namespace itself could lift the block.
-        if not _is_request_still_relevant(namespace, request, snapshot):
+        if not is_request_still_relevant(namespace, request, snapshot):
             continue
 
-        environments = find_current_environments(request, snapshot)
-        state = evaluate_change_request(request, snapshot, now, environments=environments)
+        state = evaluate_now(request, snapshot, now)
         deletes_namespace = targets_namespace and request.operation == Operation.DELETE
         if deletes_namespace and state.phase is RequestPhase.USABLE:
             approved_for_deletion.add(namespace)
-        elif block := _find_block(request, state, snapshot, now):
+        elif block := find_block(request, state, snapshot, now):
             blocks.setdefault(namespace, block)
 
     for namespace in approved_for_deletion:
@@ -91,24 +87,42 @@ def find_namespaces_blocked_after_denial(
     return blocks
 
 
-def _is_requested_by(request: ChangeRequest, agent: Agent) -> bool:
-    """Whether an agent made the request, under this agent's username.
+def list_recent_requests(
+    agent: Agent, snapshot: Snapshot, now: datetime
+) -> Iterator[ChangeRequest]:
+    """The agent's change requests that may cause or lift a block. Those for write access do not.
 
-    The requester's key does not prove that: all usernames that one glob matches can share a key.
+    A block can outlast its change request, so they include those that have recently expired.
     """
-    return bool(request.requester.agents) and request.requester.username == agent.username
+    queue = build_requester_queue_key(agent.key)
+    for request in snapshot.queues.list_unexpired(queue, now - _BLOCK_DURATION):
+        # All usernames that one glob matches can share a key, and a person can share a username.
+        is_own = request.requester.agents and request.requester.username == agent.username
+        if is_own and not request.target.is_write_access:
+            yield request
 
 
-def _find_block(
+def evaluate_now(request: ChangeRequest, snapshot: Snapshot, now: datetime) -> RequestState:
+    """The request's state in the environments that would apply to its change now."""
+    environments = find_current_environments(request, snapshot)
+    return evaluate_change_request(request, snapshot, now, environments=environments)
+
+
+def find_block(
     request: ChangeRequest, state: RequestState, snapshot: Snapshot, now: datetime
 ) -> FollowUpBlock | None:
     """The block that an agent's change request causes now, if any.
 
     A request blocks while it is pending. If a reviewer rejects it or the agent withdraws it, it
-    blocks for `_BLOCK_DURATION` more, unless the same act has a newer round.
+    blocks for `_BLOCK_DURATION` more, unless the same act has a newer round. A sponsor's withdrawal
+    ends the block at once.
     """
     if state.phase is RequestPhase.PENDING and not request.expiry_reason:
         return FollowUpBlock(request)
+
+    for each in (request, *snapshot.queues.list_companions(request)):
+        if each.withdrawn_by not in ("", each.requester.username):
+            return None
 
     rejection = state.tally.rejection
     if rejection is not None:
@@ -123,7 +137,7 @@ def _find_block(
     return FollowUpBlock(request, until, rejected=rejection is not None)
 
 
-def _is_request_still_relevant(
+def is_request_still_relevant(
     namespace_name: str, request: ChangeRequest, snapshot: Snapshot
 ) -> bool:
     """Whether the request concerns the current namespace, and still requires approval.
@@ -214,4 +228,4 @@ def _is_helm_release_record_or_hook(document: JsonObject) -> bool:
     """Deleting these is ordinary work: each Helm upgrade deletes old release records and hooks."""
     return get_string(
         document, "metadata", "labels", "owner"
-    ) == "helm" or "helm.sh/hook" in get_string_map(document, "metadata", "annotations")
+    ) == "helm" or HOOK_ANNOTATION in get_string_map(document, "metadata", "annotations")

@@ -1,7 +1,8 @@
 """Indexes change requests, so that finding the unexpired ones is fast.
 
 Each change request is in several queues: the whole cluster's, its requester's, and one for each of
-its AgentIdentities. A queue is sorted by expiry.
+its AgentIdentities. The requests of one Helm uninstallation have a queue too. A queue is sorted by
+expiry.
 """
 
 from bisect import bisect_left, bisect_right, insort
@@ -36,6 +37,13 @@ def list_queue_keys(requester: Requester) -> tuple[QueueKey, ...]:
     )
 
 
+def _list_queues_of(request: ChangeRequest) -> tuple[QueueKey, ...]:
+    queues = list_queue_keys(request.requester)
+    if request.uninstallation:
+        return (*queues, ("uninstallation", *request.uninstallation))
+    return queues
+
+
 class RequestQueues:
     def __init__(self, requests: Iterable[ChangeRequest] = ()) -> None:
         self._queues: defaultdict[QueueKey, list[ChangeRequest]] = defaultdict(list)
@@ -43,12 +51,12 @@ class RequestQueues:
             self.add(request)
 
     def add(self, request: ChangeRequest) -> None:
-        for queue in list_queue_keys(request.requester):
+        for queue in _list_queues_of(request):
             insort(self._queues[queue], request, key=_EXPIRY)
 
     def remove(self, request: ChangeRequest) -> None:
         """Remove a request. It must be the very object that was added, not an equal one."""
-        for queue in list_queue_keys(request.requester):
+        for queue in _list_queues_of(request):
             entries = self._queues[queue]
             place = bisect_left(entries, request.expires_at, key=_EXPIRY)
             while entries[place] is not request:
@@ -61,3 +69,10 @@ class RequestQueues:
         """The queue's change requests that expire after `now`, even if they have ended early."""
         entries = self._queues.get(queue, [])
         return entries[bisect_right(entries, now, key=_EXPIRY) :]
+
+    def list_companions(self, request: ChangeRequest) -> list[ChangeRequest]:
+        """The other change requests of the same Helm uninstallation."""
+        if request.uninstallation is None:
+            return []
+        entries = self._queues.get(("uninstallation", *request.uninstallation), [])
+        return [each for each in entries if each.meta.name != request.meta.name]

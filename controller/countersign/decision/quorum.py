@@ -5,6 +5,8 @@ The webhook decides by this rule, and the operator stores its result.
 The rule uses the current keys, reviewers, sponsors and environments. It also uses `required`,
 `sponsors`, `environments` and `losses` as recorded in the request
 (docs/reference/decision-rules.md, Counting approvals).
+
+The requests of one Helm uninstallation are *companions*: a rejection or withdrawal ends them all.
 """
 
 from collections.abc import Iterable, Mapping, Sequence
@@ -92,6 +94,7 @@ class ApprovalTally:
     invalid: Mapping[str, str]
     """Why an approval or rejection does not count, by its name. Only those that were checked."""
     rejection: Approval | None
+    """That of the request, or else of a companion."""
     eligible: tuple[str, ...]
     """The Reviewers who may approve and have a key, including those who have approved."""
     remaining_reviewers: tuple[str, ...]
@@ -212,6 +215,7 @@ def determine_state(
     if tally.rejection is not None:
         was_open = request.target.is_write_access and tally.quorum_at is not None
         why = f"{tally.rejection.reviewer} {'ended the access' if was_open else 'rejected it'}"
+        why += describe_companion(request, tally.rejection.change_request)
         return RequestState(RequestPhase.REJECTED, tally, why, was_access_open=was_open)
     if request.rejected:  # The cache can get the status before the Approval that it reports.
         return RequestState(RequestPhase.REJECTED, tally, "a reviewer rejected it")
@@ -234,8 +238,10 @@ def _find_end(
     """Why a request that nobody has rejected has ended, if it has."""
     if seen.gone:
         return _End(Cause.TARGET_DELETED, "its target object was deleted")
-    if request.withdrawn_by:
-        return _End(Cause.WITHDRAWN, f"it was withdrawn by {request.withdrawn_by}")
+    for each in (request, *snapshot.queues.list_companions(request)):
+        if each.withdrawn_by:
+            why = f"it was withdrawn by {each.withdrawn_by}"
+            return _End(Cause.WITHDRAWN, why + describe_companion(request, each.meta.name))
     if request.expiry_reason == Cause.TARGET_CHANGED:
         return _TARGET_CHANGED
     if request.undone:
@@ -257,6 +263,13 @@ def _find_end(
     if seen.why_not_needed and (request.target.is_write_access or not tally.quorum_at):
         return _End(Cause.NOT_NEEDED, f"approval is no longer needed: {seen.why_not_needed}")
     return _TARGET_CHANGED if seen.changed else None
+
+
+def describe_companion(request: ChangeRequest, ended_name: str) -> str:
+    """Words to append if the request ends because somebody has ended another one, or else ""."""
+    if ended_name == request.meta.name:
+        return ""
+    return f" together with {ended_name}"
 
 
 def _find_removed_agent(request: ChangeRequest, snapshot: Snapshot) -> str:
@@ -320,6 +333,7 @@ def count_approvals(
 
     # 1. Verify the rejections and the approvals.
     rejection, invalid_rejections = _find_rejection(approvals, approvers, now)
+    rejection = rejection or _find_rejection_of_companion(request, snapshot, now)
     votes, invalid_approvals = _collect_votes(approvals[:MAX_APPROVALS], approvers, now)
 
     # 2. Each environment needs its own quorum. The total never falls below `request.required`,
@@ -394,6 +408,19 @@ def _find_rejection(
         else:
             return approval, invalid
     return None, invalid
+
+
+def _find_rejection_of_companion(
+    request: ChangeRequest, snapshot: Snapshot, now: datetime
+) -> Approval | None:
+    for companion in snapshot.queues.list_companions(request):
+        approvals = snapshot.approvals.get(companion.meta.name, ())
+        if any(each.verdict is ReviewerVerdict.REJECT for each in approvals):
+            approvers = find_approvers(companion, snapshot, ())
+            rejection, _ = _find_rejection(approvals, approvers, now)
+            if rejection:
+                return rejection
+    return None
 
 
 def _collect_votes(

@@ -16,6 +16,7 @@ from countersign.api.names import (
     ANNOTATION_REASON,
     ANNOTATION_REJECTION,
     ANNOTATION_SPONSORS,
+    ANNOTATION_UNINSTALLATION,
     ANNOTATION_WITHDRAWN,
     DEFAULT_ENVIRONMENT,
     GROUP,
@@ -211,9 +212,9 @@ def build_maps_equal_except_cel(old: str, new: str, except_key: str) -> str:
 def _build_writable_annotation_cel(is_webhook_user_cel: str) -> str:
     """CEL: the one annotation of a ChangeRequest that this update may change, or "".
 
-    The webhook may write `rejection` or `meanwhile`, the requester or a sponsor `withdrawn-by`, and
-    the requester `reason`, until a reviewer has relied on it. An agent that has a person's username
-    never counts as that person.
+    The webhook may write `rejection`, `uninstallation` or `meanwhile`, the requester or a sponsor
+    `withdrawn-by`, and the requester `reason`, until a reviewer has relied on it. An agent that has
+    a person's username never counts as that person.
     """
     reason, withdrawn = quote_string(ANNOTATION_REASON), quote_string(ANNOTATION_WITHDRAWN)
     asked = join_with_and(
@@ -237,11 +238,12 @@ def _build_writable_annotation_cel(is_webhook_user_cel: str) -> str:
                 join_with_or(f'{outcome} == "Pending"', is_open_access),
                 join_with_or(asked, is_sponsor),
             ),
-            # A sponsor may mark a change request that the agent withdrew as withdrawn by the
-            # sponsor. That ends the denial of the agent's workarounds.
+            # A sponsor's withdrawal ends the agent's follow-up denials. So it may also follow the
+            # agent's own withdrawal, or a rejection.
             join_with_and(
-                f"{withdrawn} in variables.oldNotes",
-                f"variables.oldNotes[?{withdrawn}] == oldObject.?spec.requester.username",
+                f"{withdrawn} in variables.oldNotes"
+                f" ? variables.oldNotes[?{withdrawn}] == oldObject.?spec.requester.username"
+                f' : {outcome} == "Rejected"',
                 negate(asked),
                 is_sponsor,
             ),
@@ -256,6 +258,8 @@ def _build_writable_annotation_cel(is_webhook_user_cel: str) -> str:
         join_with_or(f"!({reason} in variables.oldNotes)", is_undecided),
         f'variables.newNotes[?{reason}].orValue("").size() <= {MAX_REQUEST_REASON}',
     )
-    rejection = quote_string(ANNOTATION_REJECTION)
-    by_webhook = f"variables.newNotes[?{rejection}] != variables.oldNotes[?{rejection}] ? {rejection} : {quote_string(ANNOTATION_MEANWHILE)}"
+    by_webhook = quote_string(ANNOTATION_MEANWHILE)
+    for key in map(quote_string, (ANNOTATION_UNINSTALLATION, ANNOTATION_REJECTION)):
+        is_changed = f"variables.newNotes[?{key}] != variables.oldNotes[?{key}]"
+        by_webhook = f"{is_changed} ? {key} : {by_webhook}"
     return f'{is_webhook_user_cel} ? ({by_webhook}) : {withdraws} ? {withdrawn} : {explains} ? {reason} : ""'

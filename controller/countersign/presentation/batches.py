@@ -23,7 +23,9 @@ from countersign.presentation.facts import (
     REQUESTER,
     USAGE,
     describe_denied_workaround_attempts,
+    describe_recent_changes,
     describe_requester_reason,
+    describe_uninstallations,
     describe_whether_target_is_in_use,
     format_requester,
     quote_requester_reason,
@@ -183,12 +185,13 @@ def _list_shared_facts(
     deletes: list[Line] = []
     if common.losses:
         deletes.append((Alert("Permanently lost with each:"), f" {'; '.join(common.losses)}."))
-    facts = [Fact(DELETES, [*deletes, *caveats])]
+    facts = [Fact(DELETES, [*deletes, *caveats]), describe_uninstallations(requests)]
     if common.has_one_requester:
         facts.append(make_titled_fact(REQUESTER, format_requester(requests[0])))
     if common.has_one_reason:
         facts.append(describe_requester_reason(requests[0]))
     facts.append(Fact(COMMENTS, common.comments))
+    facts.append(describe_recent_changes(requests))
     facts.append(describe_denied_workaround_attempts(list(requests)))
     usage_checked_at = [
         request.review.at for request in requests if get_usage_state(request) and request.review.at

@@ -11,6 +11,9 @@ from countersign.kube.document import JsonObject
 from countersign.kube.words import format_count
 from countersign.presentation.request_view import RequestView, TargetView
 
+RECENT_PERIOD: Final = timedelta(hours=1)
+"""Reviewers learn how much the agent changed in this time before its request."""
+
 TRUNCATION_PATTERN: Final = re.compile(r" \(cut, [0-9a-f]{8}\)$|^and \d+ more lines$")
 """Matches a truncated line of a change, and the line that replaces omitted lines.
 

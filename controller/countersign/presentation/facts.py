@@ -4,20 +4,22 @@
 2. Warnings.
 3. Usage and origin.
 4. What is deleted or changed.
-5. Who asks, why, and what else they tried.
+5. Who asks, why, what else they changed, and what they tried.
 
 A phone shows `list_key_facts_for_reviewer` without scrolling. Warnings come before the lines of a
 change, since an agent could hide them behind many lines.
 """
 
+from collections.abc import Sequence
 from datetime import datetime
 from typing import Final
 
 from countersign.api.outcomes import ExtraApproval, Outcome, UsageState
 from countersign.api.sentences import parse_access_notes
 from countersign.api.usernames import omit_short_names
-from countersign.kube.words import format_truncated_list
-from countersign.presentation.change_requests import format_time_ago
+from countersign.kube.times import render_time
+from countersign.kube.words import format_count, format_truncated_list
+from countersign.presentation.change_requests import RECENT_PERIOD, format_time_ago
 from countersign.presentation.contents import (
     describe_custom_resources,
     describe_secrets,
@@ -35,6 +37,7 @@ from countersign.presentation.request_view import RequestView
 from countersign.presentation.severity import get_usage_state
 from countersign.presentation.text import (
     Alert,
+    Code,
     Fact,
     Line,
     Muted,
@@ -65,9 +68,11 @@ def list_key_facts_for_reviewer(change_request: RequestView, now: datetime) -> l
         describe_whether_target_is_in_use(change_request, now),
         _describe_target_creation(change_request, now),
         describe_deletion(change_request, now),
+        describe_uninstallations([change_request]),
         describe_changes(change_request),
         make_titled_fact(REQUESTER, format_requester(change_request)),
         describe_requester_reason(change_request),
+        describe_recent_changes([change_request]),
         describe_denied_workaround_attempts([change_request]),
     )
 
@@ -265,6 +270,46 @@ def describe_requester_reason(change_request: RequestView) -> Fact:
     if not change_request.reason:
         return make_titled_fact(REASON, "None given.")
     return Fact(REASON, [(quote_requester_reason(change_request), Muted(" (not verified)"))])
+
+
+def describe_uninstallations(requests: Sequence[RequestView]) -> Fact:
+    releases = sorted({each.uninstallation.release for each in requests if each.uninstallation})
+    lines = [
+        f"The agent uninstalls the release {release}. Once all its requests are approved, its hooks run, and its other objects go too. One rejection ends them all."
+        for release in releases
+    ]
+    return make_titled_fact("Helm", *lines)
+
+
+def describe_recent_changes(requests: Sequence[RequestView]) -> Fact:
+    """Says how much each agent changed before it asked. Of similar requests, the first counts."""
+    lines: dict[tuple[str, str], Line] = {}
+    for request in sorted(requests, key=lambda each: each.expires_at):
+        count = request.review.recent_changes
+        if not (count and request.created_at and request.is_pending):
+            continue
+        agent = request.requester.agents[0]
+        namespace = request.target.affected_namespace
+        since = render_time(request.created_at - RECENT_PERIOD)
+        command = Code(f"kubectl countersign changes --by {agent} -n {namespace} --since {since}")
+        summary = f"{format_count(count, 'change')} by {agent} in {namespace} in the hour before: "
+        lines.setdefault((agent, namespace), (summary, command))
+    return Fact("Changed", list(lines.values()))
+
+
+def describe_stop_after_rejection(requests: Sequence[RequestView]) -> list[str]:
+    """Says whom a rejection stops. Only the history stops agents, so it must have been read."""
+    sentences = []
+    for request in requests:
+        if request.review.recent_changes is None or request.is_write_access:
+            continue
+        requester = request.requester
+        for_whom = ", for everybody who uses it" if request.is_from_shared_agent else ""
+        sentences.append(
+            f"A rejection stops the agent {requester.short_name} in the namespace {request.target.affected_namespace}{for_whom}. "
+            "It can change nothing there for an hour, unless its sponsor withdraws the request."
+        )
+    return list(dict.fromkeys(sentences))
 
 
 def describe_denied_workaround_attempts(requests: list[RequestView]) -> Fact:

@@ -12,6 +12,7 @@ from datetime import UTC, datetime
 from typing import Final, NamedTuple
 
 from countersign.api.dependents import Dependents, parse_dependents
+from countersign.api.helm import Uninstallation, parse_uninstallation
 from countersign.api.names import (
     ANNOTATION_MEANWHILE,
     ANNOTATION_REASON,
@@ -65,6 +66,11 @@ class TargetView(NamedTuple):
     @property
     def is_namespace(self) -> bool:
         return self.kind == "namespaces"
+
+    @property
+    def affected_namespace(self) -> str:
+        """The namespace that the target is, or that it is in."""
+        return self.name if self.is_namespace else self.namespace
 
     @property
     def is_countersign_resource(self) -> bool:
@@ -131,6 +137,8 @@ class ReviewView(NamedTuple):
     """None if they were not read."""
     namespace_labels: Mapping[str, str] | None
     label_changes: tuple[LabelChangeView, ...]
+    recent_changes: int | None
+    """None unless the requester is an agent, and the history was read for a namespace."""
 
 
 class RequestView(NamedTuple):
@@ -142,6 +150,7 @@ class RequestView(NamedTuple):
     """The requester's own words."""
     also_tried: tuple[str, ...]
     withdrawn_by: str
+    uninstallation: Uninstallation | None
 
     cluster: str
     operation: str
@@ -190,7 +199,8 @@ class RequestView(NamedTuple):
         """The outcome as it is displayed."""
         if self.is_ended_access:
             return "Access ended"
-        return WITHDRAWN if self.outcome == Outcome.EXPIRED and self.withdrawn_by else self.outcome
+        is_withdrawn = self.withdrawn_by or self.cause is Cause.WITHDRAWN
+        return WITHDRAWN if self.outcome == Outcome.EXPIRED and is_withdrawn else self.outcome
 
     @property
     def is_pending(self) -> bool:
@@ -300,6 +310,7 @@ def parse_change_request_view(document: JsonObject) -> RequestView:
         reason=annotations.get(ANNOTATION_REASON, ""),
         also_tried=tuple(annotations.get(ANNOTATION_MEANWHILE, "").splitlines()),
         withdrawn_by=annotations.get(ANNOTATION_WITHDRAWN, ""),
+        uninstallation=parse_uninstallation(annotations),
         cluster=get_string(spec, "cluster", "name"),
         operation=get_string(spec, "operation"),
         target=_read_target(get_mapping(spec, "target")),
@@ -424,6 +435,7 @@ def _parse_review_status(review_status: JsonObject) -> ReviewView:
             )
             for each in get_list(review_status, "labelChanges")
         ),
+        recent_changes=review_status.get("recentChanges"),
     )
 
 

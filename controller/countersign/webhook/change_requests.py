@@ -10,6 +10,7 @@ from dataclasses import dataclass, replace
 from datetime import UTC, datetime, timedelta
 from typing import Final, Protocol
 
+from countersign.api.helm import Uninstallation, read_release
 from countersign.api.protected_kinds import FOLLOWED_KINDS, KINDS
 from countersign.api.types import (
     NOT_A_DELETION,
@@ -20,6 +21,7 @@ from countersign.api.types import (
     Target,
 )
 from countersign.cache.views import LiveReader
+from countersign.decision.classify import Deletion
 from countersign.decision.decide import DecisionFacts
 from countersign.decision.identify import Actor, Agent, Human, Machine
 from countersign.decision.limits import (
@@ -30,6 +32,7 @@ from countersign.decision.limits import (
 from countersign.decision.quorum import explain_extra_approval
 from countersign.decision.scale_to_zero import is_target_gone
 from countersign.decision.snapshot import Snapshot
+from countersign.decision.stop import find_open_uninstallation
 from countersign.decision.verdict import NeedsChangeRequest, Unapproved
 from countersign.kube.errors import CannotDecideError
 from countersign.signatures.change_lines import format_owned_object_lines
@@ -268,9 +271,20 @@ def draft_change_request(
         required=count_required_approvals(facts, verdict),
         round=verdict.next_round,
         expires_at=(facts.now + ttl).replace(microsecond=0),
+        uninstallation=_find_uninstallation_to_join(facts),
         sponsor_usernames=_resolve_sponsor_usernames(facts),
     )
     return replace(draft, statement=render_text_to_sign(draft))
+
+
+def _find_uninstallation_to_join(facts: DecisionFacts) -> Uninstallation | None:
+    """The open uninstallation of the target's Helm release, which needs this request too."""
+    if not isinstance(facts.change, Deletion) or not isinstance(facts.who, Agent):
+        return None
+    release = read_release(facts.change.annotations)
+    if not release or facts.is_scale_to_zero:
+        return None
+    return find_open_uninstallation(release, facts.who, facts.snapshot, facts.now)
 
 
 def _format_signed_dependents(target: Target, losses: Losses) -> tuple[str, ...]:

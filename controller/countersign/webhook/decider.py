@@ -66,7 +66,7 @@ class ChangeDecider:
             return deny_invalid_custom_resource(admission.request, evaluation)
 
         # Step 3: recheck an allow, or a denial that a new Approval may have lifted
-        if evaluation.is_allowed or self.has_recent_approval(evaluation):
+        if evaluation.is_allowed or self.may_have_new_approval(evaluation):
             rechecked = await self._recheck_live(admission, evaluation)
             if isinstance(rechecked, AdmissionAnswer):
                 return rechecked
@@ -159,12 +159,16 @@ class ChangeDecider:
             query = replace(query, requests=(*query.requests, also_read.meta.name))
         return await decide_live(admission, self._evaluator, evaluation.facts.change, query)
 
-    def has_recent_approval(self, evaluation: Evaluation) -> bool:
+    def may_have_new_approval(self, evaluation: Evaluation) -> bool:
+        """Whether a pending request is worth a live read, since the cache may lack an Approval.
+
+        Another replica may have just let a Helm uninstallation begin, which must then finish.
+        """
         verdict = evaluation.verdict
-        return (
-            isinstance(verdict, AwaitingApproval)
-            and verdict.change_request.meta.name in self._recent_approvals
-        )
+        if not isinstance(verdict, AwaitingApproval):
+            return False
+        request = verdict.change_request
+        return request.meta.name in self._recent_approvals or request.uninstallation is not None
 
     async def build_answer(self, admission: Admission, evaluation: Evaluation) -> AdmissionAnswer:
         """Step 4. Decides again if another webhook call has just opened the change request."""

@@ -75,7 +75,7 @@ class WriteAccessCheck:
     ) -> Evaluation:
         change = build_write_access(admission.request, snapshot)
         access = await self._decider.decide_from_cache(admission, change, snapshot)
-        if (access.is_allowed and confirms_allow) or self._decider.has_recent_approval(access):
+        if (access.is_allowed and confirms_allow) or self._decider.may_have_new_approval(access):
             return await self._decider.decide_again(admission, access)
         return access
 

@@ -2,9 +2,13 @@
 command once.
 """
 
+from dataclasses import replace
+
 import pytest
 
+from countersign.api.helm import Uninstallation
 from countersign.api.outcomes import ReviewerVerdict
+from countersign.api.types import Target
 from countersign.cli.cluster.kubectl import KubectlError
 from countersign.cli.commands.wait import (
     EXIT_EXPIRED,
@@ -225,3 +229,24 @@ def test_wait_rejects_an_invalid_request_name_immediately(words):
         match=f"'{words[0]}' is not the full name of a change request. Copy the whole name",
     ):
         wait_command(words)
+
+
+def test_wait_for_one_request_of_an_uninstallation_waits_for_all(tmp_path, monkeypatch):
+    mark = Uninstallation("payments/web", "1")
+    requests = [replace(each, uninstallation=mark) for each in (build_change_request(), SHOP)]
+    unrelated = build_namespace_deletion_request("mail", 2)
+    agent = WaitingAgent(tmp_path, monkeypatch, *requests, unrelated)
+    agent.then = [agent.decide, lambda: agent.decide(request=SHOP.meta.name)]
+    assert agent.wait() == 7
+    assert not agent.then
+
+
+@pytest.mark.parametrize("manager", ["Helm", "kubectl"])
+def test_wait_says_how_to_delete_what_helm_will_not_prune_again(tmp_path, monkeypatch, manager):
+    worker = Target("apps", "v1", "deployments", "worker", "payments", "uid")
+    agent = WaitingAgent(tmp_path, monkeypatch, build_change_request(target=worker))
+    agent.decide()
+    agent.desk.set_status(PAYMENTS, review={"labels": {"app.kubernetes.io/managed-by": manager}})
+    assert agent.wait() == 7
+    command = "kubectl delete deployments.apps worker -n payments\n"
+    assert (command in agent.output.getvalue()) == (manager == "Helm")

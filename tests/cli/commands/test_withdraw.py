@@ -3,7 +3,7 @@
 import pytest
 
 from countersign.__main__ import main
-from countersign.api.names import ANNOTATION_WITHDRAWN
+from countersign.api.names import ANNOTATION_UNINSTALLATION, ANNOTATION_WITHDRAWN
 from countersign.cli.cluster.kubectl import KubectlError
 from countersign.cli.commands import withdraw
 from tests.support.fake_kubectl import FakeKubectl
@@ -86,7 +86,8 @@ def test_an_empty_name_does_not_match_the_only_request(cluster, typed):
     ("outcome", "withdrawn_by", "status", "message"),
     [
         ("Approved", "", 1, "is already approved"),
-        ("Rejected", "", 0, "has already ended (Rejected)"),
+        ("Expired", "", 0, "has already ended (Expired)"),
+        ("Rejected", SPONSOR, 0, f"was already withdrawn by {SPONSOR}"),
         ("Expired", SPONSOR, 0, f"was already withdrawn by {SPONSOR}"),
     ],
 )
@@ -101,21 +102,34 @@ def test_withdraw_does_not_change_a_request_that_is_not_pending(
 def test_agent_that_withdraws_a_request_is_told_not_to_delete_for_an_hour(cluster, capsys):
     cluster.username = AGENT
     assert main(["withdraw", "shop"]) == 0
-    assert "For one hour, the agent should not delete" in capsys.readouterr().out
+    assert "For one hour, the agent's other changes" in capsys.readouterr().out
 
 
-def test_sponsor_lifts_the_agents_deletion_block_by_also_withdrawing_the_request(cluster, capsys):
-    cluster.add(SHOP, "Expired", AGENT)
+@pytest.mark.parametrize("ended", [("Expired", AGENT), ("Rejected", "")])
+def test_sponsor_lifts_the_follow_up_denials_of_an_ended_request(cluster, capsys, ended):
+    cluster.add(SHOP, *ended)
     assert main(["withdraw", "shop"]) == 0
     assert cluster.annotated == [(SHOP, "--overwrite")]
-    assert "no longer causes follow-up denials" in capsys.readouterr().out
+    assert "no longer restricts the agent" in capsys.readouterr().out
 
-
-def test_withdraw_only_warns_if_the_sponsor_cannot_lift_the_agents_deletion_block(cluster, capsys):
-    cluster.add(SHOP, "Expired", AGENT)
     cluster.denial = KubectlError("denied by a policy")
+    assert main(["withdraw", "shop"]) == 1
+    assert "only a sponsor can lift that earlier: denied by a policy" in capsys.readouterr().err
+
+
+def test_agent_cannot_withdraw_its_rejected_request(cluster, capsys):
+    cluster.username = AGENT
+    cluster.add(SHOP, "Rejected")
     assert main(["withdraw", "shop"]) == 0
-    assert "could not be lifted earlier: denied by a policy" in capsys.readouterr().out
+    assert (cluster.annotated, "has already ended" in capsys.readouterr().out) == ([], True)
+
+
+def test_one_write_withdraws_all_requests_of_an_uninstallation(cluster):
+    for name in (SHOP, BILLING):
+        stored = cluster.objects["changerequests", "", name]
+        stored["metadata"]["annotations"][ANNOTATION_UNINSTALLATION] = "shop/web 1"
+    assert main(["withdraw", SHOP, BILLING]) == 0
+    assert cluster.annotated == [(SHOP,)]
 
 
 def test_denied_read_names_the_role_that_allows_withdrawing(cluster, capsys):

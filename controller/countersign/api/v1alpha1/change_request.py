@@ -10,11 +10,13 @@ from typing import Annotated, Literal
 from pydantic import Field, StrictInt
 
 from countersign.api.dependents import parse_dependents, render_dependents
+from countersign.api.helm import parse_uninstallation
 from countersign.api.names import (
     ANNOTATION_DEPENDENTS,
     ANNOTATION_REJECTION,
     ANNOTATION_REPLICAS,
     ANNOTATION_SPONSORS,
+    ANNOTATION_UNINSTALLATION,
     ANNOTATION_WITHDRAWN,
     API_VERSION,
     UNDONE,
@@ -351,6 +353,13 @@ class ReviewModel(Closed):
             json_schema_extra=ATOMIC,
         ),
     ] = ()
+    recent_changes: Annotated[
+        int | None,
+        Field(
+            ge=0,
+            description="How many changes the agent made in the namespace, from an hour before its request. Absent if no history could be read.",
+        ),
+    ] = None
     object_names: Annotated[
         dict[str, Annotated[tuple[_Name, ...], Field(max_length=5, json_schema_extra=ATOMIC)]],
         Field(
@@ -551,6 +560,7 @@ def parse_change_request(obj: JsonObject) -> ChangeRequest:
         expiry_reason=expiry_reason,
         expired_at=expired_at,
         withdrawn_by=annotations.get(ANNOTATION_WITHDRAWN, ""),
+        uninstallation=parse_uninstallation(annotations),
         verified_rejection=annotations.get(ANNOTATION_REJECTION, ""),
     )
 
@@ -571,6 +581,8 @@ def render_change_request(request: ChangeRequest) -> Json:
         annotations[ANNOTATION_REPLICAS] = str(change.replicas)
     if request.losses.dependents is not None:
         annotations[ANNOTATION_DEPENDENTS] = render_dependents(request.losses.dependents)
+    if request.uninstallation:
+        annotations[ANNOTATION_UNINSTALLATION] = request.uninstallation.render()
     if request.sponsor_usernames:
         annotations[ANNOTATION_SPONSORS] = "\n".join(request.sponsor_usernames)
     return {

@@ -9,6 +9,7 @@ from collections.abc import Iterable, Mapping, Sequence
 from datetime import datetime
 from typing import Final
 
+from countersign.api.helm import Uninstallation
 from countersign.cli.arguments import build_command_parser, build_kubectl, collect_kubectl_flags
 from countersign.cli.cluster.kubectl import (
     KubectlClient,
@@ -47,11 +48,13 @@ from countersign.presentation.text import Caution, Line, Muted, Strong, truncate
 
 _GET_PENDING: Final = ("get", CHANGE_REQUESTS, "--field-selector=status.outcome=Pending")
 _TEAMS: Final = "Missing teams"
+_RELEASE: Final = "Uninstalls"
 _COLUMNS: Final = (
     "Name",
     WARNING,
     USAGE,
     DELETES,
+    _RELEASE,
     REQUESTER,
     REASON,
     "Approvals",
@@ -189,6 +192,9 @@ def print_pending_requests(
         _print_request_table(f"Waiting for you, {reviewer_name}:", to_approve, terminal, now)
         hint = "To review it:" if len(to_approve) == 1 else "To review the first:"
         _print_hint(hint, format_review_command(to_approve[:1], flags=flags), terminal)
+        for release, batch in _group_by_uninstallation(to_approve):
+            hint = f"To review the uninstallation of the Helm release {release}:"
+            _print_hint(hint, format_review_command(batch, flags=flags), terminal)
         for batch in _suggest_batch_approval_commands(to_approve, now):
             hint = f"To review {len(batch)} requests with the same reason and no warning together:"
             _print_hint(hint, format_review_command(batch, flags=flags), terminal)
@@ -200,6 +206,17 @@ def print_pending_requests(
         terminal.print_line("No change requests are waiting for approval.")
 
 
+def _group_by_uninstallation(
+    requests: Sequence[RequestView],
+) -> list[tuple[str, list[RequestView]]]:
+    """Returns the release and the requests of each Helm uninstallation."""
+    groups: dict[Uninstallation, list[RequestView]] = {}
+    for request in requests:
+        if request.uninstallation:
+            groups.setdefault(request.uninstallation, []).append(request)
+    return [(uninstallation.release, group) for uninstallation, group in groups.items()]
+
+
 def _suggest_batch_approval_commands(
     requests: Sequence[RequestView], now: datetime
 ) -> list[list[RequestView]]:
@@ -209,7 +226,7 @@ def _suggest_batch_approval_commands(
     """
     by_reason: dict[str, list[RequestView]] = {}
     for request in requests:
-        if is_low_risk(request, now):
+        if is_low_risk(request, now) and not request.uninstallation:
             by_reason.setdefault(request.reason, []).append(request)
     return [batch for alike in by_reason.values() for batch in group_into_batches(alike)]
 
@@ -251,6 +268,8 @@ def _print_request_in_three_lines(
     status = f"({progress}, expires in {format_time_left(request, now)})"
     print_text(terminal, Strong(request.name), " ", Muted(status))
     cells = [row[column] for column in (WARNING, USAGE, DELETES) if row[column]]
+    if request.uninstallation:
+        cells.append((f"uninstalls {request.uninstallation.release}",))
     print_text(terminal, *_join_lines(cells, "; "), indent=2)
     reason = "".join(row[REASON]) or "no reason given"
     print_truncated(terminal, f"{request.requester.short_name}: {reason}", indent=2)
@@ -279,6 +298,7 @@ def _build_table_row(request: RequestView, now: datetime) -> dict[str, Line]:
         _join_lines(warnings, ", "),
         (format_in_use_label(request),),
         format_effect_for_table_cell(request, now),
+        (request.uninstallation.release if request.uninstallation else "",),
         (request.requester.short_name,),
         (truncate(quote_requester_reason(request), _MAX_REASON_LENGTH),),
         (f"{request.approved} of {request.required}",),

@@ -41,6 +41,7 @@ from countersign.presentation.approvals import (
 )
 from countersign.presentation.batches import can_be_approved_in_batch, describe_batch
 from countersign.presentation.details import format_status_message
+from countersign.presentation.facts import describe_stop_after_rejection
 from countersign.presentation.production import find_signs_of_production
 from countersign.presentation.request_view import RequestView, parse_change_request_view
 from countersign.presentation.severity import (
@@ -146,6 +147,9 @@ class ReviewSession(NamedTuple):  # A NamedTuple, because importing dataclasses 
             chosen = self._ask_which_to_approve(requests)
         else:
             chosen = requests
+        if self.verdict is ReviewerVerdict.REJECT:
+            for sentence in describe_stop_after_rejection(requests):
+                print_text(self.terminal, Caution(sentence))
         names = [request.name for request in chosen]
         if not names:
             self.terminal.print_line("Nothing was approved.")

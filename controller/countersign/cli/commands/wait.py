@@ -12,6 +12,7 @@ import time
 from collections.abc import Collection, Sequence
 from typing import Final
 
+from countersign.api.helm import explain_how_to_finish_pruning
 from countersign.api.outcomes import Outcome
 from countersign.api.status_types import Cause
 from countersign.cli.arguments import (
@@ -23,7 +24,7 @@ from countersign.cli.arguments import (
 from countersign.cli.cluster.kubectl import KubectlClient, KubectlError
 from countersign.cli.console.layout import print_text
 from countersign.cli.console.terminal import Terminal
-from countersign.cli.reviewing.request_names import CHANGE_REQUESTS
+from countersign.cli.reviewing.request_names import CHANGE_REQUESTS, fetch_open_requests
 from countersign.cli.running import child_process
 from countersign.cli.running.process_lock import run_job_once_across_processes
 from countersign.kube.api import Clock
@@ -114,11 +115,9 @@ def wait_for_approval_and_run(
     requests = _get_change_requests(cluster, request_names)
 
     def run_when_decided() -> int:
-        return _run_if_approved(
-            _wait_for_decision(cluster, requests, terminal, clock, show_progress=show_progress),
-            found,
-            terminal,
-        )
+        needed = [*requests, *_fetch_rest_of_uninstallations(cluster, requests)]
+        decided = _wait_for_decision(cluster, needed, terminal, clock, show_progress=show_progress)
+        return _run_if_approved(decided, found, terminal)
 
     # Identify this wait by the change requests' UIDs, because a name can be reused once its request
     # is deleted.
@@ -128,6 +127,28 @@ def wait_for_approval_and_run(
         if command and not any(request.is_ended_access for request in requests)
         else run_when_decided()
     )
+
+
+def _fetch_rest_of_uninstallations(
+    cluster: KubectlClient, requests: Sequence[RequestView]
+) -> list[RequestView]:
+    """The other open requests that a Helm uninstallation needs, if one of these belongs to one."""
+    marks = {request.uninstallation for request in requests if request.uninstallation}
+    if not marks:
+        return []
+    names = {request.name for request in requests}
+    others = map(parse_change_request_view, fetch_open_requests(cluster))
+    return [each for each in others if each.uninstallation in marks and each.name not in names]
+
+
+def _explain_if_helm_will_not_retry(request: RequestView) -> str:
+    """The advice for an approved deletion that a Helm upgrade or rollback may have asked for."""
+    is_from_helm = (request.review.labels or {}).get("app.kubernetes.io/managed-by") == "Helm"
+    is_unused_deletion = request.is_deletion and request.outcome == Outcome.APPROVED
+    if not (is_from_helm and is_unused_deletion) or request.uninstallation:
+        return ""
+    target = request.target
+    return explain_how_to_finish_pruning(target.kind, target.namespace, target.name)
 
 
 def _run_if_approved(
@@ -140,6 +161,8 @@ def _run_if_approved(
         if not _is_rejected_or_expired(request):
             for comment in list_comments(request.approvals):
                 print_text(terminal, *comment, indent=2)
+        if advice := _explain_if_helm_will_not_retry(request):
+            terminal.print_line(advice)
     status = max(
         (
             _EXIT_BY_OUTCOME[Outcome(request.outcome)]

@@ -20,7 +20,7 @@ _EXAMPLES: Final = """\
   {program} withdraw delete-namespace-shop-3f9a1c2e
   {program} withdraw 3f9a      a unique part of the name is enough"""
 _FOLLOW_UP: Final = (
-    "For one hour, the agent should not delete, suspend or scale to zero anything in the same namespace that it did not create. "
+    "For one hour, the agent's other changes in the same namespace are denied as before. "
     "Its sponsor (the person who runs it) can end that by withdrawing the request too."
 )
 _NO_PERMISSION: Final = "You do not have permission to withdraw change requests. Ask a cluster administrator for the ClusterRole countersign-agent-requests."
@@ -29,7 +29,7 @@ _NO_PERMISSION: Final = "You do not have permission to withdraw change requests.
 def withdraw_command(arguments: Sequence[str]) -> int:
     parser = build_command_parser(
         "withdraw",
-        "Withdraw a pending change request, or end open write access: your own, or that of an agent that you sponsor (run).",
+        "Withdraw a pending change request, or end open write access: your own, or that of an agent that you sponsor (run). A sponsor can also withdraw a rejected request, which lets the agent work in that namespace again.",
         _EXAMPLES,
     )
     parser.add_argument(
@@ -43,8 +43,16 @@ def withdraw_command(arguments: Sequence[str]) -> int:
         parser.error("a NAME is empty; in a script, check that the variable is set")
     cluster, terminal = build_kubectl(options), Terminal(sys.stdout)
     username = fetch_username(cluster)
+    withdrawn = set()
     for name in options.names:
-        terminal.print_line(_withdraw_request(cluster, _find_request(cluster, name), username))
+        request = _find_request(cluster, name)
+        # The operator is ending it at this moment, so our own write could come too late.
+        if request.uninstallation in withdrawn:
+            terminal.print_line(f"{request.name} ends with the same Helm uninstallation.")
+            continue
+        terminal.print_line(_withdraw_request(cluster, request, username))
+        if request.uninstallation and request.is_pending:
+            withdrawn.add(request.uninstallation)
     return 0
 
 
@@ -76,8 +84,9 @@ def _withdraw_request(cluster: KubectlClient, request: RequestView, username: st
         raise CountersignError(
             f"{name} is already approved, so it cannot be withdrawn. Leave the approval unused until it expires, or ask a reviewer to reject the request."
         )
-    # The agent has withdrawn it, and now somebody else does.
-    if withdrawn_by == agent != username and not request.is_write_access:
+    is_rejected = outcome == Outcome.REJECTED and not withdrawn_by
+    has_follow_up_denials = agent and not request.is_write_access
+    if has_follow_up_denials and username != agent and (is_rejected or withdrawn_by == agent):
         return _record_withdrawal_by_sponsor(cluster, name, username)
     if withdrawn_by:
         return f"{name} was already withdrawn by {withdrawn_by}. Nothing was changed."
@@ -92,16 +101,17 @@ def _withdraw_request(cluster: KubectlClient, request: RequestView, username: st
 
 
 def _record_withdrawal_by_sponsor(cluster: KubectlClient, request_name: str, username: str) -> str:
-    """Records the sponsor's withdrawal of a request that the agent has already withdrawn.
+    """Records the sponsor's withdrawal of a request that was rejected, or withdrawn by the agent.
 
-    Follow-up denials continue after the agent's own withdrawal, but not after a sponsor's.
-    The request is withdrawn either way, so a failure is reported but is not an error.
+    Follow-up denials continue after those, but not after a sponsor's withdrawal.
     """
     try:
         _annotate_request_as_withdrawn(cluster, request_name, username, "--overwrite")
     except CountersignError as error:
-        return f"The agent has already withdrawn {request_name}. Its follow-up denials (of other deletions in that namespace) end one hour after that, and could not be lifted earlier: {error}"
-    return f"{request_name} is withdrawn. It no longer causes follow-up denials for the agent. (Those are denials of its other deletions in the same namespace.)"
+        raise CountersignError(
+            f"{request_name} has already ended. For an hour after that, it restricts the agent in that namespace, and only a sponsor can lift that earlier: {error}"
+        ) from error
+    return f"{request_name} is withdrawn. It no longer restricts the agent's other changes in that namespace."
 
 
 def _annotate_request_as_withdrawn(

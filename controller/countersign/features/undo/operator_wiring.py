@@ -124,7 +124,9 @@ def add_undo_to_operator(
         after_requests=(webhook_reconciler, retention, losses, pruner),
         task=_build_coverage_monitor(context, pruner).run,
         retainer=retention,
-        label_history=RecordedLabelWrites(context.api, namespace=settings.namespace),
+        label_history=RecordedLabelWrites(
+            context.api, namespace=settings.namespace, is_recording=settings.history
+        ),
     )
 
 

@@ -20,6 +20,8 @@ from countersign.features.undo.history.entry_writer import (
 from countersign.features.undo.history.follow_up import FollowUpDenier
 from countersign.features.undo.history.recorder import HistoryRecorder
 from countersign.features.undo.history.shares import FullShares
+from countersign.features.undo.history.uninstallation_verdicts import VerdictStore
+from countersign.features.undo.history.uninstallations import UninstallationJudge
 from countersign.features.undo.history.webhook_configuration import (
     ALWAYS_CLUSTER_PATH,
     ALWAYS_PATH,
@@ -63,9 +65,17 @@ def add_undo_to_webhook(context: WebhookContext) -> WebhookExtension:
         crd_objects=crd_objects,
         creations=creations,
     )
-    follow_ups = FollowUpDenier(api, dependencies, context.decider, creations)
+    follow_ups = FollowUpDenier(
+        api,
+        dependencies,
+        context.decider,
+        creations,
+        history_omits_secrets=not settings.history_secrets,
+    )
+    verdicts = VerdictStore(api, clock, store=store)
+    uninstallations = UninstallationJudge(context, follow_ups, verdicts)
     endpoint = HistoryEndpoint(
-        dependencies, settings, recorder, rule, follow_ups, context.write_access
+        dependencies, settings, recorder, rule, follow_ups, context.write_access, uninstallations
     )
     router = create_admission_review_router(answer_unreadable=endpoint.answer_unreadable_review)
 

@@ -23,6 +23,7 @@ from countersign.api.protected_kinds import (
     NAMESPACES,
     RUNNING_KINDS,
     SERVICES,
+    get_affected_namespace,
     get_fixed_losses,
 )
 from countersign.api.quantity import parse_quantity_bytes
@@ -50,6 +51,7 @@ from countersign.kube.document import (
 from countersign.kube.errors import CannotDecideError, CountersignError
 from countersign.kube.times import render_time
 from countersign.operator.change_request.labels import (
+    AgentUpdates,
     LabelHistory,
     LabelWrite,
     describe_label_changes,
@@ -64,6 +66,7 @@ from countersign.operator.change_request.usage import (
     summarize_service_or_ingress,
     summarize_workload,
 )
+from countersign.presentation.change_requests import RECENT_PERIOD
 
 _log = logging.getLogger(__name__)
 
@@ -229,7 +232,7 @@ class ImpactAnalyzer:
         live = await self._read_target_object(target)
         if live is not None and target.uid and get_uid(live) != target.uid:
             live = None
-        found |= await self._read_target_and_namespace_labels(target, live)
+        found |= await self._read_target_and_namespace_labels(request, live)
         if live is None or not (request.operation == "DELETE" or request.is_scale_to_zero):
             return found
         found |= _read_creation_details(target, live)
@@ -264,12 +267,13 @@ class ImpactAnalyzer:
             return None
 
     async def _read_target_and_namespace_labels(
-        self, target: Target, live_object: JsonObject | None
+        self, request: ChangeRequest, live_object: JsonObject | None
     ) -> Json:
         """The labels of the target and its namespace, and what agents have changed in them.
 
         For a PersistentVolume, the namespace is that of its PVC.
         """
+        target = request.target
         namespace_name = _get_namespace_of_pods_using_target(target, live_object or {})
         namespace = None
         if target.kind != NAMESPACES and _VALID_NAME.fullmatch(namespace_name):
@@ -282,22 +286,23 @@ class ImpactAnalyzer:
                 found["modifiedBy"] = agent
         if namespace is not None:
             found["namespaceLabels"] = select_labels_to_show_reviewers(namespace)
-        found |= await self._read_updates_by_agents(target, live_object, namespace_name, namespace)
+        found |= await self._read_updates_by_agents(request, live_object, namespace_name, namespace)
         return found
 
     async def _read_updates_by_agents(
         self,
-        target: Target,
+        request: ChangeRequest,
         live_object: JsonObject | None,
         namespace_name: str,
         namespace: JsonObject | None,
     ) -> Json:
-        """The field `labelChanges` from the history, and `modifiedBy` if the history knows better.
+        """The fields `labelChanges` and `recentChanges`, and `modifiedBy` if the history knows it.
 
         The result is empty if there is no history, or if it cannot be read.
         """
         if self._label_history is None:
             return {}
+        target = request.target
         # The history is read one namespace at a time. It stores a Namespace under its own name, and
         # a PersistentVolume under the empty namespace.
         uids_by_namespace: dict[str, list[str]] = {}
@@ -317,6 +322,8 @@ class ImpactAnalyzer:
                 return {}
             found |= describe_last_writer(target, live_object or {}, updates.last_agents)
             label_writes.extend(updates.labels)
+            if name and name == get_affected_namespace(target):
+                found |= _count_recent_changes(request, updates)
         found["labelChanges"] = describe_label_changes(label_writes, live_object, namespace)
         return found
 
@@ -533,3 +540,12 @@ def _describe_load_balancer_as_loss(service: JsonObject) -> _Loss | None:
         Loss(LossKind.LOAD_BALANCER, get_namespaced_name(service), addresses=tuple(addresses)),
         "",
     )
+
+
+def _count_recent_changes(request: ChangeRequest, updates: AgentUpdates) -> Json:
+    """The field `recentChanges`, if the requester is an agent and its changes are recorded."""
+    created = request.meta.created
+    if not request.requester.agents or updates.change_times is None or created is None:
+        return {}
+    times = updates.change_times.get(request.requester.agents[0], ())
+    return {"recentChanges": sum(at >= created - RECENT_PERIOD for at in times)}

@@ -32,6 +32,8 @@ class AgentUpdates(NamedTuple):
     """Oldest first."""
     last_agents: Mapping[str, str]
     """By UID, the agent that last updated any field of the object."""
+    change_times: Mapping[str, Sequence[datetime]] | None
+    """By agent, when it changed any object in the namespace. None while the history is off."""
 
 
 class LabelHistory(Protocol):

@@ -180,11 +180,16 @@ class ChangeRequestReconciler:
     def _collect_inputs(self, request: ChangeRequest, snapshot: Snapshot) -> tuple[object, ...]:
         """Returns the request, its Approvals and its namespace. If one changes, the request is due.
 
+        So it is when another request of its Helm uninstallation is rejected or withdrawn.
+
         Its state also depends on identities, reviewers and environments, whose changes make every
         request due (`reconcile`), and on the time (`_Requeue.until`).
         """
+        has_ended = request.executed or request.rejected or request.expiry_reason
+        companions = [] if has_ended else snapshot.queues.list_companions(request)
         return (
             request,
+            any(each.rejected or each.withdrawn_by for each in companions),
             snapshot.approvals.get(request.meta.name),
             snapshot.namespaces.get(request.target.namespace or request.target.name),
             self._observer.count_pvc_events(request),

@@ -11,7 +11,12 @@ from countersign.api.shortfalls import describe_shortfalls, render_shortfall
 from countersign.api.status_types import Cause
 from countersign.api.types import Approval, ChangeRequest, Target
 from countersign.decision.observation import TargetObservation
-from countersign.decision.quorum import ApprovalTally, RequestPhase, RequestState
+from countersign.decision.quorum import (
+    ApprovalTally,
+    RequestPhase,
+    RequestState,
+    describe_companion,
+)
 from countersign.decision.registration import was_approved
 from countersign.decision.snapshot import Snapshot
 from countersign.decision.votes import Vote
@@ -75,7 +80,8 @@ def describe_outcome(
         case RequestPhase.REJECTED:
             assert rejection is not None
             comment = quote_comment(rejection.comment) or "no comment"
-            message = f"{rejection.reviewer} rejected it: {comment}"
+            companion = describe_companion(request, rejection.change_request)
+            message = f"{rejection.reviewer} rejected it{companion}: {comment}"
             if seen.gone:
                 message = f"The target has been deleted, although {message}"
             return RequestOutcome(Outcome.REJECTED, message)

@@ -15,6 +15,9 @@ The webhook records a write in four steps:
    fields (`fields.py`). For a deleted CRD, `crd_objects.py` copies its objects (`crd_limits.py`).
 4. `entry_writer.py` writes the ConfigMap, and perhaps the Secret, that `storage.py` builds.
 
+Before those, `uninstallations.py` allows or denies an agent's `helm uninstall` as a whole. It reads
+the release with `helm_storage.py`, and stores its answer with `uninstallation_verdicts.py`.
+
 `always.py` takes the place of the first two steps for `recordDeletions: Always`, and for what
 operators delete beside an approved deletion (`always_routes.py`). `always_scope.py` and
 `operator_scope.py` choose the namespaces. These deletions never wait long, so `coverage.py` and the
@@ -24,7 +27,7 @@ The operator keeps the history working. `webhook_reconciler.py` writes the confi
 writes to the webhook (`webhook_configuration.py`), and `health.py` tests that the store works.
 `pruner.py` deletes expired entries and those that `eviction.py` selects, which spares the first
 copies (`shares.py`). `admission_objects.py` copies the kinds that no webhook sees.
-`label_writes.py` looks up for reviewers which labels agents have changed.
+`label_writes.py` looks up for reviewers which labels agents have changed, and what else.
 
 The plugin's `undo` reads the entries back. `validation.py` checks their shape, `evidence.py` works
 out which were really stored, and `manifests.py` turns a copy into an object that can be created.

@@ -9,8 +9,8 @@ import logging
 from http import HTTPStatus
 from typing import Final
 
-from countersign.agent_rules.table import UNRECORDED_SECRET_RULE
 from countersign.config.settings import Settings
+from countersign.decision.classify import PODS
 from countersign.decision.denial import deny_on_internal_error
 from countersign.decision.request import Request
 from countersign.decision.response import AdmissionAnswer, Reason
@@ -25,8 +25,10 @@ from countersign.features.undo.history.follow_up import FollowUpDenier
 from countersign.features.undo.history.object_limits import find_exceeded_limit
 from countersign.features.undo.history.recorder import HistoryRecorder
 from countersign.features.undo.history.routing import is_left_to_decision
+from countersign.features.undo.history.uninstallations import UninstallationJudge
 from countersign.features.undo.history.webhook_configuration import (
     PATH,
+    UNRECORDED_POD_SUBRESOURCES,
     build_history_webhook_url_path,
 )
 from countersign.http.admission_review import InvalidReviewError, encode_admission_response
@@ -53,6 +55,7 @@ class HistoryEndpoint:
         rule: CopyRule,
         follow_ups: FollowUpDenier,
         write_access: WriteAccessCheck,
+        uninstallations: UninstallationJudge,
     ) -> None:
         self._dependencies = dependencies
         self._settings = settings
@@ -60,6 +63,7 @@ class HistoryEndpoint:
         self._rule = rule
         self._follow_ups = follow_ups
         self._write_access = write_access
+        self._uninstallations = uninstallations
 
     def get_path(self, route: str = PATH) -> str:
         """Return the URL path to which the API server posts, or "" while it is unknown."""
@@ -115,13 +119,9 @@ class HistoryEndpoint:
 
     async def _answer(self, request: Request) -> AdmissionAnswer:
         started = self._dependencies.clock.monotonic()
-        if denial := await self._deny_without_access(request, started):
+        if denial := await self._find_denial(request):
             return self._log_denial(request, denial, started)
-        if not self._has_own_approval_rule(request) and (
-            denial := await self._follow_ups.find_denial_of_workaround_attempt(request)
-        ):
-            return denial
-        if request.subresource == "eviction":  # An Eviction does not contain the pod.
+        if request.kind == PODS and request.subresource in UNRECORDED_POD_SUBRESOURCES:
             return _ALLOW
         snapshot = self._dependencies.state.snapshot()
         if self._rule.covers(request, snapshot) and (limit := find_exceeded_limit(request)):
@@ -131,27 +131,29 @@ class HistoryEndpoint:
         answer = await self._recorder.record_or_deny(request, _ALLOW)
         return answer if answer.allowed else self._log_denial(request, answer, started)
 
-    async def _deny_without_access(
-        self, request: Request, started: float
-    ) -> AdmissionAnswer | None:
+    async def _find_denial(self, request: Request) -> AdmissionAnswer | None:
+        """Return the denial of a write that the agent may not make now, even with a copy."""
+        uninstallation = await self._uninstallations.find_answer(request)
+        if uninstallation and not uninstallation.allowed:
+            return uninstallation
+        if denial := await self._deny_without_access(request):
+            return denial
+        if uninstallation:  # It has begun, so it must finish.
+            return None
+        return await self._follow_ups.find_denial(request)
+
+    async def _deny_without_access(self, request: Request) -> AdmissionAnswer | None:
         """Return a denial if the requester lacks the write access that it needs, or else None.
 
         If the cache shows no access, an error denies too, since /access may know better.
         """
         self._dependencies.state.snapshot()  # Without a cache, this endpoint fails open.
-        admission = Admission(request, started + _WAIT_FOR_ACCESS_CHECK, self._dependencies)
+        deadline = self._dependencies.clock.monotonic() + _WAIT_FOR_ACCESS_CHECK
+        admission = Admission(request, deadline, self._dependencies)
         try:
             return await self._write_access.find_denial(admission)
         except CountersignError as error:
             return answer_after_error(admission, deny_on_internal_error(str(error)))
-
-    def _has_own_approval_rule(self, request: Request) -> bool:
-        """Whether reviewers can approve this write, because the history does not record Secrets.
-
-        Such a write is not denied as a workaround for a pending change request.
-        """
-        is_unrecorded = not self._settings.history_secrets
-        return is_unrecorded and UNRECORDED_SECRET_RULE.matches_request(request)
 
     def _deny_if_copy_is_owed(self, request: Request, why: str) -> HttpReply | None:
         started = self._dependencies.clock.monotonic()

@@ -2,7 +2,8 @@
 
 For example, an agent that may not delete a namespace must not delete the objects in it instead.
 These follow-up denials apply while the agent's change request is pending, and for some time after
-it was rejected or withdrawn (decision/follow_up.py).
+it was rejected or withdrawn (decision/follow_up.py). A stopped agent is denied every write there
+(decision/stop.py).
 
 The requests arrive through the history's webhook entries, which fail open for them.
 """
@@ -12,14 +13,22 @@ import logging
 from collections.abc import Mapping
 from contextlib import suppress
 from dataclasses import replace
+from datetime import datetime
 from typing import Final
 
+from countersign.agent_rules.table import UNRECORDED_SECRET_RULE
 from countersign.api.names import ANNOTATION_MEANWHILE, API_VERSION
 from countersign.api.protected_kinds import NAMESPACES
 from countersign.api.types import Target
-from countersign.decision import denial
-from countersign.decision.advice import build_helm_warnings
-from countersign.decision.classify import PODS, Deletion, is_scale_to_zero, parse_deletion
+from countersign.decision import denial, helm
+from countersign.decision.advice import build_pruning_warnings
+from countersign.decision.classify import (
+    PODS,
+    Deletion,
+    ProtectedChange,
+    is_scale_to_zero,
+    parse_deletion,
+)
 from countersign.decision.follow_up import (
     FollowUpBlock,
     find_namespaces_blocked_after_denial,
@@ -31,10 +40,13 @@ from countersign.decision.identify import Agent
 from countersign.decision.request import Operation, Request
 from countersign.decision.response import AdmissionAnswer
 from countersign.decision.snapshot import Snapshot
+from countersign.decision.stop import find_stop, is_freed_by_approval
 from countersign.decision.verdict import DenyVerdict
 from countersign.features.undo.history.creations import CreationLookup
+from countersign.features.undo.history.destruction import locate_object
 from countersign.features.undo.history.entry import ObjectLocation
 from countersign.features.undo.history.kinds import is_ephemeral_object
+from countersign.features.undo.history.routing import parse_protected_change
 from countersign.kube.api import METADATA_ONLY, Api, ApiError, ConflictError, NotFoundError
 from countersign.kube.document import get_list, get_namespace, get_string, is_metadata_only
 from countersign.kube.errors import CountersignError
@@ -42,11 +54,12 @@ from countersign.webhook.admission import Admission
 from countersign.webhook.annotations import annotate_answer
 from countersign.webhook.decider import ChangeDecider
 from countersign.webhook.dependencies import WebhookDependencies
+from countersign.webhook.evaluate import ProtectedRequest
+from countersign.webhook.scale_down import classify_scale_to_zero
 
 _log: Final = logging.getLogger(__name__)
 
-# The timeout for API reads. Together with _ANNOTATE_TIMEOUT, it must stay under the two
-# seconds that the API server waits for this webhook on an update or an eviction.
+# Seconds. They are short, since a request is allowed if the API server stops waiting for us.
 _READ_TIMEOUT: Final = 1.2
 _ANNOTATE_TIMEOUT: Final = 0.5
 _MAX_LISTED_ATTEMPTS: Final = 30
@@ -59,51 +72,91 @@ class FollowUpDenier:
         dependencies: WebhookDependencies,
         decider: ChangeDecider,
         creations: CreationLookup,
+        *,
+        history_omits_secrets: bool,
     ) -> None:
+        self._history_omits_secrets = history_omits_secrets
         self._api = api
         self._dependencies = dependencies
         self._decider = decider
         self._creations = creations
 
-    async def find_denial_of_workaround_attempt(self, request: Request) -> AdmissionAnswer | None:
-        """Return the follow-up denial, or None if the request may proceed.
+    async def find_denial(
+        self, request: Request, *, notes_attempt: bool = True
+    ) -> AdmissionAnswer | None:
+        """Return the denial, or None if the request may proceed.
 
-        Raises CannotDecideError until the cache has synced.
+        `notes_attempt` shows it to reviewers. Raises CannotDecideError until the cache has synced.
         """
-        verb = "evict" if request.subresource == "eviction" else get_destructive_verb(request)
-        place = ObjectLocation(
-            request.group, request.version, request.resource, request.namespace, request.target_name
-        )
-        if not _may_be_workaround(request, place, verb):
-            return None
-
-        clock = self._dependencies.clock
-        started = clock.monotonic()
         snapshot = self._dependencies.state.snapshot()
         who = snapshot.identify(request.user)
         if not isinstance(who, Agent):
             return None
-        # For a pod, the blocks of all namespaces count, since it may share a node with their pods.
-        only_namespace = "" if request.kind == PODS else request.namespace
-        blocks = find_namespaces_blocked_after_denial(who, snapshot, clock.now(), only_namespace)
-        if not blocks:
-            return None
-        block = await self._find_block(request, place, verb, blocks)
-        if block is None:
+        now = self._dependencies.clock.now()
+        verb = "evict" if request.subresource == "eviction" else get_destructive_verb(request)
+        if stop := find_stop(request, who, snapshot, now):
+            if await self._lacks_own_approval(request):
+                return None
+            block = stop.block
+            answer = denial.deny_while_stopped(build_context(request, snapshot), stop)
+        elif found := await self._find_narrow_block(request, verb, who, snapshot, now):
+            block = found
+            answer = _deny_workaround(request, block, verb)
+        else:
             return None
 
-        is_pending = block.until is None
-        if is_pending and not request.dry_run:
+        if notes_attempt and block.until is None and not request.dry_run:
             await self._note_denied_attempt_on_change_request(
-                block.request.meta.name,
-                " ".join(f"{verb} {request.resource}/{place.name}".split())[:300],
+                block.request.meta.name, _describe_attempt(request, verb)
             )
-        answer = _build_denial(request, snapshot, block, verb)
-        seconds = clock.monotonic() - started
-        self._dependencies.metrics.observe_decision(
-            allowed=False, reason=answer.reason.value, seconds=seconds
-        )
-        return self._dependencies.record_decision(request, answer, seconds) or answer
+        verdict = DenyVerdict(answer.reason, change_request=block.request)
+        return annotate_answer(request, snapshot, verdict, answer)
+
+    async def _lacks_own_approval(self, request: Request) -> bool:
+        """Whether /validate denies the request, so that its answer names a new change request.
+
+        A stopped agent may still ask for approvals. If that cannot be found out, the stop applies.
+        """
+        change = parse_protected_change(request)
+        if change is None:
+            return False
+        deadline = self._dependencies.clock.monotonic() + _READ_TIMEOUT
+        admission = Admission(request, deadline, self._dependencies)
+        with suppress(CountersignError):
+            if request.subresource == "scale":  # The request does not contain the workload.
+                snapshot = self._dependencies.state.snapshot()
+                scale = await classify_scale_to_zero(admission, change.target, snapshot)
+                if not isinstance(scale, ProtectedRequest):
+                    return False
+                admission = replace(admission, request=scale.request)
+                return await self._is_denied_by_environment(admission, scale.change)
+            return await self._is_denied_by_environment(admission, change)
+        return False
+
+    async def _is_denied_by_environment(
+        self, admission: Admission, change: ProtectedChange
+    ) -> bool:
+        evaluation = await self._decider.evaluate_if_protected(admission, change)
+        return evaluation is not None and not evaluation.is_allowed
+
+    async def _find_narrow_block(
+        self, request: Request, verb: str, agent: Agent, snapshot: Snapshot, now: datetime
+    ) -> FollowUpBlock | None:
+        """Return the restriction on destroying what others created, if it applies to the request."""
+        place = locate_object(request)
+        if not _may_be_workaround(request, place, verb):
+            return None
+        if self._history_omits_secrets and UNRECORDED_SECRET_RULE.matches_request(request):
+            return None  # Reviewers can approve this write.
+        # For a pod, the blocks of all namespaces count, since it may share a node with their pods.
+        only_namespace = "" if request.kind == PODS else request.namespace
+        blocks = find_namespaces_blocked_after_denial(agent, snapshot, now, only_namespace)
+        blocks = {
+            namespace: block
+            for namespace, block in blocks.items()
+            if not is_freed_by_approval(request, namespace, agent, snapshot, now)
+        }
+        return await self._find_block(request, place, verb, blocks) if blocks else None
 
     async def _find_block(
         self,
@@ -253,14 +306,27 @@ def _may_be_workaround(request: Request, place: ObjectLocation, verb: str) -> bo
     return is_in_namespace or verb == "cordon"
 
 
-def _build_denial(
-    request: Request, snapshot: Snapshot, block: FollowUpBlock, verb: str
-) -> AdmissionAnswer:
-    change = parse_deletion(request) if verb == "delete" else None
-    warnings = build_helm_warnings(change) if isinstance(change, Deletion) else ()
-    attempted = Target(
-        request.group, request.version, request.resource, request.target_name, request.namespace
+def build_context(request: Request, snapshot: Snapshot) -> denial.DenialContext:
+    who = snapshot.identify(request.user)
+    return denial.DenialContext(
+        who, request.operation, _name_target(request), snapshot.cluster.name
     )
-    answer = denial.deny_workaround_after_denial(block, verb, attempted, warnings)
-    verdict = DenyVerdict(answer.reason, change_request=block.request)
-    return annotate_answer(request, snapshot, verdict, answer=answer)
+
+
+def _name_target(request: Request) -> Target:
+    place = locate_object(request)
+    return Target(place.group, place.version, place.resource, place.name, place.namespace)
+
+
+def _deny_workaround(request: Request, block: FollowUpBlock, verb: str) -> AdmissionAnswer:
+    change = parse_deletion(request) if verb == "delete" else None
+    warnings = build_pruning_warnings(change) if isinstance(change, Deletion) else ()
+    return denial.deny_workaround_after_denial(block, verb, _name_target(request), warnings)
+
+
+def _describe_attempt(request: Request, verb: str) -> str:
+    """One line for reviewers, such as "update secrets/db". `verb` may be empty."""
+    if helm.is_uninstallation(request):
+        return f"helm uninstall {helm.find_release(request)}"
+    verb = verb or request.subresource or request.operation.lower()
+    return " ".join(f"{verb} {request.resource}/{request.target_name}".split())[:300]

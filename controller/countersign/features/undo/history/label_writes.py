@@ -1,6 +1,7 @@
-"""Reads from the history which labels agents have changed, so that reviewers can be warned."""
+"""Reads from the history what agents have changed, labels above all, to warn reviewers."""
 
 from collections.abc import Sequence
+from datetime import datetime
 from typing import Final
 
 from countersign.api.history import LABEL_NAMESPACE, get_history_namespace
@@ -25,21 +26,21 @@ Older updates are reported as unread, so a flood of updates hides nothing.
 class RecordedLabelWrites:
     """Implements `LabelHistory` from the history's entries. `namespace` is Countersign's own."""
 
-    def __init__(self, api: Api, *, namespace: str) -> None:
+    def __init__(self, api: Api, *, namespace: str, is_recording: bool = True) -> None:
+        self._is_recording = is_recording
         self._api = api
         self._path = f"/api/v1/namespaces/{get_history_namespace(namespace)}/configmaps"
 
     async def __call__(self, namespace: str, uids: Sequence[str]) -> AgentUpdates:
         query = {"labelSelector": f"{LABEL_NAMESPACE}={namespace}"}
         found = await self._api.get(self._path, query=query, accept=METADATA_ONLY)
-        entries = sorted(
-            (
-                entry
-                for entry in map(parse_history_entry, get_list(found, "items"))
-                if entry and entry.agents and entry.operation == UPDATE and entry.uid in uids
-            ),
-            key=lambda entry: entry.at,
-        )
+        parsed = map(parse_history_entry, get_list(found, "items"))
+        by_agents = [entry for entry in parsed if entry and entry.agents and not entry.always]
+        change_times: dict[str, list[datetime]] = {}
+        for entry in by_agents:
+            change_times.setdefault(entry.author, []).append(entry.at)
+        entries = [entry for entry in by_agents if entry.operation == UPDATE and entry.uid in uids]
+        entries.sort(key=lambda entry: entry.at)
         writes = [_build_write_with_unknown_labels(entry) for entry in entries[:-MAX_BODIES]]
         for entry in entries[-MAX_BODIES:]:
             body = await self._read_history_entry_body(entry)
@@ -51,7 +52,8 @@ class RecordedLabelWrites:
                 for field in get_list(body, "fields")
                 if field["path"][:-1] == ["metadata", "labels"]
             ]
-        return AgentUpdates(writes, {entry.uid: entry.author for entry in entries})
+        last_agents = {entry.uid: entry.author for entry in entries}
+        return AgentUpdates(writes, last_agents, change_times if self._is_recording else None)
 
     async def _read_history_entry_body(self, entry: HistoryEntry) -> JsonObject | None:
         """Return the body, or None if it is gone or in a Secret, which the operator cannot read."""

@@ -46,7 +46,7 @@ def is_left_to_decision(request: Request, snapshot: Snapshot, profile: Profile) 
         return False
     if isinstance(who, Agent) and _matches_static_rule(request):
         return any(each.mode is Mode.ENFORCE for each in snapshot.environments.values())
-    change = _parse_protected_change(request)
+    change = parse_protected_change(request)
     if change is None:
         return False
     try:
@@ -60,7 +60,7 @@ def is_left_to_decision(request: Request, snapshot: Snapshot, profile: Profile) 
 
 def may_be_left_to_decision(request: Request) -> bool:
     """Whether `is_left_to_decision` could be true, whatever another replica has in its cache."""
-    return _matches_static_rule(request) or _parse_protected_change(request) is not None
+    return _matches_static_rule(request) or parse_protected_change(request) is not None
 
 
 def _matches_static_rule(request: Request) -> bool:
@@ -69,7 +69,7 @@ def _matches_static_rule(request: Request) -> bool:
     )
 
 
-def _parse_protected_change(request: Request) -> Deletion | NamespaceRelabel | None:
+def parse_protected_change(request: Request) -> Deletion | NamespaceRelabel | None:
     """Return the change if environments can protect against it, or else None.
 
     These are the conditions of policies/webhooks/destructive_requests.py. Finalizers are left out,

@@ -15,6 +15,7 @@ from typing import Final
 from countersign.api import protection_levels
 from countersign.api.built_in_groups import BUILT_IN_GROUPS
 from countersign.api.deletion_triggers import ARGO_CD_TRACKING_ID
+from countersign.api.helm import RELEASE_NAME_ANNOTATION
 from countersign.api.history import NAME, UNSEEN_GROUPS, get_history_namespace
 from countersign.api.names import (
     ANNOTATION_DISCARD,
@@ -71,13 +72,15 @@ _NAMESPACE_NAME_LABEL: Final = "kubernetes.io/metadata.name"
 _SCALES: Final = ResourceRule(
     "apps", ["deployments/scale", "replicasets/scale", "statefulsets/scale"], ["UPDATE"]
 )
-_EVICTIONS: Final = ResourceRule("", ["pods/eviction"], ["CREATE"])
-"""The rule for pod evictions, which are not recorded.
-
-follow_up.py denies them while a change request of the agent is pending.
-"""
 _PORT_FORWARDS: Final = ResourceRule("", ["pods/portforward"], ["CONNECT"])
-"""The only CONNECT rule: /rules records each `exec` and `attach` that it allows (routing.py)."""
+UNRECORDED_POD_SUBRESOURCES: Final = ("attach", "ephemeralcontainers", "eviction", "exec", "resize")
+"""/history gets these only so that follow_up.py can deny them.
+
+/rules records each `exec` and `attach` that it allows (routing.py).
+"""
+_POD_ACTIONS: Final = ResourceRule(
+    "", [f"pods/{each}" for each in UNRECORDED_POD_SUBRESOURCES], ["CONNECT", "CREATE", "UPDATE"]
+)
 _API_SERVICE_GROUP: Final = "apiregistration.k8s.io"
 _COPIED_CLUSTER_KINDS: Final = {
     _API_SERVICE_GROUP: ("apiservices",),
@@ -90,7 +93,7 @@ _COPIED_CLUSTER_KINDS: Final = {
 }
 """The built-in cluster-scoped kinds that `recordDeletions: Always` copies, besides CRDs."""
 _DEPLOYER_KEYS: Final = (
-    ("annotations", "meta.helm.sh/release-name"),
+    ("annotations", RELEASE_NAME_ANNOTATION),
     ("annotations", ARGO_CD_TRACKING_ID),
     ("labels", "app.kubernetes.io/instance"),  # Argo CD's default before version 3
     ("labels", "argocd.argoproj.io/instance"),
@@ -105,6 +108,12 @@ _IS_RECREATED: Final = join_with_and(
     f"in {quote_string_list(RECREATED_BY_CONTROLLERS)}",
     "oldObject.metadata.?ownerReferences.orValue([])"
     ".exists(owner, owner.?controller.orValue(false))",
+)
+# /validate gets each deletion of a namespace by an agent, and records those that it allows. So a
+# repeated denied deletion costs only one call, unless the namespace is part of a Helm release.
+_IS_NAMESPACE_WITHOUT_RELEASE: Final = join_with_and(
+    'request.resource.group == "" && request.resource.resource == "namespaces"',
+    f"!oldObject.metadata.?annotations[{quote_string(RELEASE_NAME_ANNOTATION)}].hasValue()",
 )
 _WRITES: Final = ("CREATE", "UPDATE")
 # Seconds.
@@ -191,8 +200,9 @@ def build_history_webhooks(
             _build_history_webhook(
                 cluster_config,
                 f"agents-{index}",
-                _build_deletion_rules(groups),
+                _build_webhook_rules(RECORDED_CORE_RESOURCES, groups, ["DELETE"]),
                 shard.match_except_controllers_cel,
+                negate(_IS_NAMESPACE_WITHOUT_RELEASE),
             )
         )
         entries.append(
@@ -311,8 +321,7 @@ def _select_covered_namespaces(
 
 
 def _build_deletion_rules(api_groups: Sequence[str], scope: str = "*") -> list[Json]:
-    # The history webhook skips namespace deletions: /validate already gets each one by an agent,
-    # and records those that it allows. So a repeated denied deletion costs only one webhook call.
+    # An agent's deletion of a namespace needs the webhook anyway, for /validate.
     core = [each for each in RECORDED_CORE_RESOURCES if each != "namespaces"]
     return _build_webhook_rules(core, api_groups, ["DELETE"], scope)
 
@@ -322,7 +331,7 @@ def _build_write_rules(api_groups: Sequence[str]) -> list[Json]:
         *_build_webhook_rules(RECORDED_CORE_RESOURCES, api_groups, _WRITES),
         _SCALES.render(),
         *_build_custom_resource_scale_rules(api_groups),
-        _EVICTIONS.render(),
+        _POD_ACTIONS.render(),
         _PORT_FORWARDS.render(),
     ]
 

@@ -39,7 +39,6 @@ from countersign.features.undo.cli.listing.wide_accidents import (
     describe_namespaces,
     merge_wide_accidents,
 )
-from countersign.features.undo.cli.plan.helm_storage import parse_revision_name
 from countersign.features.undo.cli.read.cascades import format_all_deletions_flags, is_housekeeping
 from countersign.features.undo.cli.read.coverage import mention_gaps
 from countersign.features.undo.cli.read.history import History, build_scope
@@ -70,6 +69,7 @@ from countersign.features.undo.cli.select.names import (
 )
 from countersign.features.undo.history.cascades import LONGEST_PRUNE
 from countersign.features.undo.history.entry import DELETE, HistoryEntry, ObjectLocation
+from countersign.features.undo.history.helm_storage import parse_revision_name
 from countersign.features.undo.history.kinds import CLAIMS, DEFINITIONS
 from countersign.kube.document import JsonObject
 from countersign.kube.times import render_time

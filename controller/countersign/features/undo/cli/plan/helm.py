@@ -1,6 +1,6 @@
 """Keeps the revisions of Helm's releases consistent with the objects that `undo` restores.
 
-Helm stores each *revision* of a release in a Secret or ConfigMap (helm_storage.py). Revision 1 is
+Helm stores each *revision* of a release in a Secret or ConfigMap (history/helm_storage.py). Revision 1 is
 the installation, and each upgrade creates the next. To revert an upgrade, `undo` also deletes its
 revision and the objects that it added, even without `--created`.
 
@@ -13,18 +13,18 @@ from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from datetime import datetime
 from typing import Final, NamedTuple
 
-from countersign.features.undo.cli.plan.helm_storage import (
+from countersign.features.undo.cli.plan.notes import NoteReason, StepNote
+from countersign.features.undo.cli.plan.step import UndoAction, UndoStep
+from countersign.features.undo.cli.read.presence import Unreadable
+from countersign.features.undo.history.entry import CREATE, UPDATE, HistoryEntry, ObjectLocation
+from countersign.features.undo.history.evidence import RecordedChange
+from countersign.features.undo.history.helm_storage import (
     ReleaseTooLargeError,
     encode_release,
     holds_revision,
     parse_revision_name,
     unpack_release,
 )
-from countersign.features.undo.cli.plan.notes import NoteReason, StepNote
-from countersign.features.undo.cli.plan.step import UndoAction, UndoStep
-from countersign.features.undo.cli.read.presence import Unreadable
-from countersign.features.undo.history.entry import CREATE, UPDATE, HistoryEntry, ObjectLocation
-from countersign.features.undo.history.evidence import RecordedChange
 from countersign.features.undo.history.kinds import is_custom_resource_group
 from countersign.kube.document import (
     JsonObject,

@@ -11,16 +11,16 @@ from enum import Enum, auto
 from typing import Final, NamedTuple, Protocol
 
 from countersign.api.names import RBAC
-from countersign.features.undo.cli.plan.helm_storage import (
+from countersign.features.undo.cli.plan.step import JoinReason, UndoAction, UndoStep
+from countersign.features.undo.cli.read.claims import get_pod_spec
+from countersign.features.undo.history.entry import ObjectLocation
+from countersign.features.undo.history.helm_storage import (
     UNPARSED,
     Reference,
     ReleaseTooLargeError,
     list_manifest,
     parse_revision_name,
 )
-from countersign.features.undo.cli.plan.step import JoinReason, UndoAction, UndoStep
-from countersign.features.undo.cli.read.claims import get_pod_spec
-from countersign.features.undo.history.entry import ObjectLocation
 from countersign.features.undo.history.kinds import (
     CLAIMS,
     PUBLISHED_CONFIG_MAPS,

@@ -18,7 +18,6 @@ from countersign.features.undo.cli.plan.compare import (
     is_regenerated,
     name_fields,
 )
-from countersign.features.undo.cli.plan.helm_storage import parse_revision_name
 from countersign.features.undo.cli.plan.losses import (
     could_revert_delete_data,
     drops_claims,
@@ -44,6 +43,7 @@ from countersign.features.undo.history.evidence import (
     select_changes_persisted_by_api_server,
 )
 from countersign.features.undo.history.fields import diff_fields, strip_metadata_and_status
+from countersign.features.undo.history.helm_storage import parse_revision_name
 from countersign.features.undo.history.kinds import (
     DATA_HOLDING_KINDS,
     RECREATED_BY_CONTROLLERS,

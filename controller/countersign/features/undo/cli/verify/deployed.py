@@ -16,7 +16,6 @@ from countersign.api.types import GroupResource
 from countersign.cli.console.printed_commands import format_command
 from countersign.features.undo.cli.context import Context
 from countersign.features.undo.cli.plan.absent import read_latest_revisions
-from countersign.features.undo.cli.plan.helm_storage import parse_revision_name
 from countersign.features.undo.cli.plan.notes import READ_AGAIN, Rerun
 from countersign.features.undo.cli.plan.planner import Plan
 from countersign.features.undo.cli.read.claims import get_volume_name
@@ -35,6 +34,7 @@ from countersign.features.undo.cli.read.recorded_kinds import RecordedKinds
 from countersign.features.undo.cli.verify.verdict import FindingReason, UndoFinding
 from countersign.features.undo.history.cascades import LONGEST_PRUNE
 from countersign.features.undo.history.entry import DELETE, HistoryEntry, ObjectLocation
+from countersign.features.undo.history.helm_storage import parse_revision_name
 from countersign.features.undo.history.kinds import (
     CLAIMS,
     RECREATED_BY_CONTROLLERS,

@@ -13,7 +13,6 @@ from typing import Final
 from countersign.cli.console.printed_commands import format_command
 from countersign.features.undo.cli.context import Context
 from countersign.features.undo.cli.plan.absent import UnmetNeeds, check_needs, find_unmet_needs
-from countersign.features.undo.cli.plan.helm_storage import LIMITS
 from countersign.features.undo.cli.plan.needed_copies import NeededCopies
 from countersign.features.undo.cli.plan.needs import Need, Relation
 from countersign.features.undo.cli.plan.notes import READ_AGAIN, Rerun
@@ -23,6 +22,7 @@ from countersign.features.undo.cli.read.history import build_scope
 from countersign.features.undo.cli.read.kinds import ServedKinds
 from countersign.features.undo.cli.verify.verdict import FindingReason, UndoFinding
 from countersign.features.undo.history.entry import ObjectLocation
+from countersign.features.undo.history.helm_storage import LIMITS
 from countersign.features.undo.history.kinds import DEFINITIONS
 from countersign.kube.words import format_truncated_list
 

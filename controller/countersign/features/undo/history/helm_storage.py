@@ -1,23 +1,22 @@
 """Reads the Secret or ConfigMap in which Helm stores one revision of a release.
 
-Whoever may write Secrets in the release's namespace can forge it. So `undo` takes only names from
-its manifest, and never an object's contents. A Secret of 80 KiB can inflate to gigabytes of
+Whoever may write Secrets in the release's namespace can forge it. So we take only names from its
+manifest, and never an object's contents. A Secret of 80 KiB can inflate to gigabytes of
 objects, so every stage of reading it has a limit.
 """
 
 import base64
 import re
 import zlib
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from functools import lru_cache
 from itertools import count
 from typing import Final, NamedTuple
 
+from countersign.api.helm import KEEP_ANNOTATION, RevisionName, parse_record_name
 from countersign.features.undo.history.entry import ObjectLocation, compress_body
 from countersign.kube.document import JsonObject, get_list, get_mapping, get_string, parse_json
 
-# `sh.helm.release.v1.web.v2` is revision 2 of `web`. Helm limits a release's name to 53 characters.
-_REVISION_NAME: Final = r"sh\.helm\.release\.v1\.([a-z0-9](?:[-.a-z0-9]{0,51}[a-z0-9])?)\.v([0-9]+)"
 _SECRET_TYPE: Final = "helm.sh/release.v1"  # noqa: S105  # the type of a Secret, not a password
 _MAX_BYTES: Final = 32 * 2**20
 _MAX_VALUES: Final = 1_000_000
@@ -46,20 +45,38 @@ UNPARSED: Final = Reference("", "", "", "")
 """A placeholder for the documents of a manifest that Helm accepts, and PyYAML does not."""
 
 
-class RevisionName(NamedTuple):
-    release: str
-    revision: int
+class SizeLimits(NamedTuple):
+    max_bytes: int = _MAX_BYTES
+    max_values: int = _MAX_VALUES
+
+
+_DEFAULT_LIMITS: Final = SizeLimits()
+
+
+class UninstallPlan(NamedTuple):
+    """What `helm uninstall` would do with a revision."""
+
+    deleted: Sequence[Reference] = ()
+    hooks: Sequence[str] = ()
+    """The names of its pre-delete and post-delete hooks, with "" for a generated name."""
 
 
 def parse_revision_name(place: ObjectLocation) -> RevisionName:
-    """Returns the release, as NAMESPACE/NAME, and the revision that Helm would store at this place.
+    return parse_record_name(place.qualified_resource, place.namespace, place.name)
 
-    It returns ("", 0) if Helm would store nothing there.
-    """
-    match = re.fullmatch(_REVISION_NAME, place.name)
-    if not match or place.qualified_resource not in ("secrets", "configmaps"):
-        return RevisionName("", 0)
-    return RevisionName(f"{place.namespace}/{match[1]}", int(match[2]))
+
+def read_uninstall_plan(
+    place: ObjectLocation, document: JsonObject, limits: SizeLimits
+) -> UninstallPlan:
+    """Raises ReleaseTooLargeError."""
+    release = _inflate(_decode(place, document), limits)
+    deleted = parse_manifest(get_string(release, "manifest"), limits, omit_kept=True)
+    hooks = [
+        get_string(hook, "name")
+        for hook in get_list(release, "hooks")
+        if any(event in ("pre-delete", "post-delete") for event in get_list(hook, "events"))
+    ]
+    return UninstallPlan([each for each in deleted if each != UNPARSED], hooks)
 
 
 def holds_revision(place: ObjectLocation, document: JsonObject) -> bool:
@@ -119,23 +136,31 @@ def _decode(place: ObjectLocation, document: JsonObject) -> bytes:
     return compressed
 
 
-def _inflate(compressed: bytes) -> JsonObject:
+def _inflate(compressed: bytes, limits: SizeLimits = _DEFAULT_LIMITS) -> JsonObject:
     """Decompresses and parses a release. Returns {} if corrupt. Raises ReleaseTooLargeError."""
     try:
-        text = zlib.decompressobj(16 + zlib.MAX_WBITS).decompress(compressed, _MAX_BYTES + 1)
+        text = zlib.decompressobj(16 + zlib.MAX_WBITS).decompress(compressed, limits.max_bytes + 1)
         # Estimate before parsing: each JSON value but the first follows one of these characters.
         values = text.count(b",") + text.count(b"[") + text.count(b"{")
-        if len(text) > _MAX_BYTES or values > _MAX_VALUES:
+        if len(text) > limits.max_bytes or values > limits.max_values:
             raise ReleaseTooLargeError
         return get_mapping(parse_json(text))
     except ValueError, zlib.error:
         return {}
 
 
-def parse_manifest(manifest: str) -> list[Reference]:
-    """Returns the objects that a manifest in YAML lists. Raises ReleaseTooLargeError."""
+def parse_manifest(
+    manifest: str, limits: SizeLimits = _DEFAULT_LIMITS, *, omit_kept: bool = False
+) -> list[Reference]:
+    """Returns the objects that a manifest in YAML lists. Raises ReleaseTooLargeError.
+
+    `omit_kept` leaves out the documents with a resource policy. Whatever its value is, an
+    uninstallation does not delete them.
+    """
     references = []
-    for document in _load_documents(manifest):
+    for document in _load_documents(manifest, limits.max_values):
+        if omit_kept and KEEP_ANNOTATION in get_mapping(document, "metadata", "annotations"):
+            continue
         if document is _UNPARSED_DOCUMENT and UNPARSED not in references:
             references.append(UNPARSED)
         items = [document]
@@ -155,7 +180,7 @@ def parse_manifest(manifest: str) -> list[Reference]:
     return references
 
 
-def _load_documents(manifest: str) -> list[object]:
+def _load_documents(manifest: str, max_values: int) -> list[object]:
     """Parses each YAML document alone, so that an error in one does not hide the others."""
     import yaml  # noqa: PLC0415  # Imported lazily for a fast start
 
@@ -165,13 +190,13 @@ def _load_documents(manifest: str) -> list[object]:
     values = count()
     for text in re.split(r"(?m)^---(?=\s|$)", manifest):
         try:
-            documents += _load_document(text, values)
+            documents += _load_document(text, values, max_values)
         except yaml.YAMLError, UnicodeError, RecursionError:
             documents.append(_UNPARSED_DOCUMENT)
     return documents
 
 
-def _load_document(text: str, values: Iterator[int]) -> list[object]:
+def _load_document(text: str, values: Iterator[int], max_values: int) -> list[object]:
     """Parses YAML, with every scalar as a string. `values` is the whole manifest's counter.
 
     PyYAML's loaders would not do: they reject documents that Helm accepts, such as one that defines
@@ -183,7 +208,7 @@ def _load_document(text: str, values: Iterator[int]) -> list[object]:
     stack = [documents]  # The items of each open collection. A mapping's keys and values alternate.
     anchors: dict[str | None, str] = {}
     for event in yaml.parse(text, getattr(yaml, "CBaseLoader", yaml.BaseLoader)):
-        if next(values) > _MAX_VALUES:
+        if next(values) > max_values:
             raise ReleaseTooLargeError
         match event:
             case yaml.CollectionStartEvent() if len(stack) > _MAX_DEPTH:

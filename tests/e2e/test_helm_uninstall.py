@@ -1,0 +1,238 @@
+"""With the real Helm, an agent's uninstallation leaves a release whole or deletes all of it.
+
+The random test has fixed seeds. This searches with other ones:
+
+    HYPOTHESIS=random NIGHTLY=all make e2e TESTS=tests/e2e/test_helm_uninstall.py
+"""
+
+import json
+import os
+import random
+import re
+import secrets
+from pathlib import Path
+
+import pytest
+import yaml
+
+from countersign.api.history import LABEL_NAMESPACE
+from countersign.api.names import ANNOTATION_UNINSTALLATION, ANNOTATION_WITHDRAWN
+from tests.controlplane import chart, conda, waiting
+from tests.controlplane.api import path
+from tests.controlplane.balancer import two_replicas
+from tests.controlplane.objects import manifest, pod, unique_name
+from tests.controlplane.progress import Progress
+from tests.support.person import ShellUser
+
+CHART = Path(__file__).with_name("charts") / "parts"
+HELM_3 = pytest.mark.nightly(reason="Helm 3 comes from conda-forge")
+SEEDS = [0, *(pytest.param(seed, marks=pytest.mark.nightly) for seed in range(1, 6))]
+if os.environ.get("HYPOTHESIS") == "random":
+    SEEDS = [secrets.randbelow(10**6) for _ in range(20)]
+
+
+@pytest.fixture(params=[4, pytest.param(3, marks=HELM_3)], ids=["Helm 4", "Helm 3"])
+def program(request, cluster):
+    if request.param == 4:
+        return cluster.paths.bin / "helm"
+    return conda.ensure_programs(["helm"], Progress(quiet=True), conda.ARGO_CD)["helm"]
+
+
+class Release:
+    """The release `shop` in a new namespace. The agent rogue has all permissions."""
+
+    def __init__(self, cluster, program):
+        self.cluster = cluster
+        self.program = program
+        self.namespace = cluster.namespace("shop")
+        self.values = {}
+
+    def helm(self, user, *arguments, values=None):
+        arguments += ("--namespace", self.namespace)
+        return chart.run_helm(self.program, self.cluster.paths, user, *arguments, values=values)
+
+    def deploy(self, user, **values):
+        values = self.values | values
+        arguments = ["upgrade", "--install", "shop", CHART]
+        done = self.helm(user, *arguments, values=values)
+        if done.returncode == 0:
+            self.values = values
+        return done
+
+    def uninstall(self):
+        """The agent uninstalls. Returns whether the release is gone, and fails unless it is whole."""
+        objects = self.list_manifest()
+        before = self.read_uids(objects)
+        status = self.read_status()
+        hook = path("configmaps", "farewell", namespace=self.namespace)
+        hook_before = self.read_uids([hook])
+        self.last = self.helm("rogue", "uninstall", "shop")
+        if self.last.returncode == 0:
+            assert (self.read_uids(objects), self.read_status()) == ({}, "")
+            self.cluster.delete("admin", hook)
+            return True
+        assert self.read_uids(objects) == before, self.last.stderr
+        assert self.read_status() == status, self.last.stderr
+        assert self.read_uids([hook]) == hook_before, "the hook must not run"
+        return False
+
+    def read_status(self):
+        done = self.helm("alice", "status", "shop", "--output", "json")
+        return json.loads(done.stdout)["info"]["status"] if done.returncode == 0 else ""
+
+    def list_manifest(self):
+        urls = []
+        for each in yaml.safe_load_all(self.helm("alice", "get", "manifest", "shop").stdout):
+            plural, metadata = f"{each['kind'].lower()}s", each["metadata"]
+            within = "" if plural == "namespaces" else metadata.get("namespace", self.namespace)
+            urls.append(path(plural, metadata["name"], namespace=within))
+        return urls
+
+    def read_uids(self, urls):
+        answers = {url: self.cluster.send("admin", "GET", url) for url in urls}
+        found = {url: answer.body["metadata"] for url, answer in answers.items() if answer.ok}
+        return {url: each["uid"] for url, each in found.items() if "deletionTimestamp" not in each}
+
+    def list_requests(self, *outcomes):
+        """The names of this uninstallation's requests that have one of these outcomes."""
+        names = []
+        for each in self.cluster.api.list(path("changerequests")):
+            mark = each["metadata"].get("annotations", {}).get(ANNOTATION_UNINSTALLATION, "")
+            outcome = each.get("status", {}).get("outcome", "Pending")
+            if mark.startswith(f"{self.namespace}/shop ") and outcome in outcomes:
+                names.append(each["metadata"]["name"])
+        return sorted(names)
+
+    def approve(self, names):
+        for name in names:
+            self.cluster.approve(name)
+        for name in names:
+            self.cluster.wait_for(name, "Approved")
+
+    def end(self, name, how):
+        """Rejects or withdraws a request, and waits until that has ended all of them."""
+        if how == "reject":
+            self.cluster.sign_and_submit(name, reject="no").passed()
+        else:
+            body = {"metadata": {"annotations": {ANNOTATION_WITHDRAWN: "alice@example.com"}}}
+            self.cluster.patch("alice", path("changerequests", name), body).passed()
+        waiting.until(lambda: not self.list_requests("Pending", "Approved"), "all were to end")
+
+
+def test_denied_uninstallation_changes_nothing_and_the_approved_one_finishes(
+    cluster, program, tmp_path
+):
+    release = Release(cluster, program)
+    assert release.deploy("alice", parts=["web", "db"], hook=True).returncode == 0
+    own = {"elsewhere": cluster.namespace("edge"), "scratch": unique_name("scratch")}
+    assert release.deploy("rogue", parts=["web", "db", "own"], **own).returncode == 0
+    assert not release.uninstall()
+    first, second = release.list_requests("Pending")
+    assert first in release.last.stderr
+    assert second in release.last.stderr
+
+    objects = release.list_manifest()
+    before = release.read_uids(objects)
+    assert release.helm("rogue", "uninstall", "shop", "--no-hooks").returncode != 0
+    assert release.read_uids(objects) == before
+
+    cluster.wait_for(second, "Pending")
+    bob = ShellUser.at(cluster.paths, "bob", tmp_path / "bob")
+    listed = bob.run("kubectl countersign list").text
+    command = listed.partition(f"Helm release {release.namespace}/shop:")[2].splitlines()[1]
+    assert sorted(command.split()[3:]) == sorted(name[-8:] for name in (first, second))
+
+    release.approve([first])
+    assert not release.uninstall()
+    release.approve([second])
+    assert release.uninstall()
+    assert "countersign" not in release.last.stderr
+
+
+def test_stopped_agent_is_denied_exec_and_debug_until_its_sponsor_withdraws_a_rejection(
+    cluster, tmp_path
+):
+    namespace = cluster.namespace()
+    pods = path("pods", namespace=namespace)
+    waiting.until_allowed(lambda: cluster.send("admin", "POST", pods, pod("web")), "a pod")
+    configmaps = path("configmaps", namespace=namespace)
+    cluster.send("rogue", "POST", configmaps, manifest("ConfigMap", "before")).passed()
+    store = path("configmaps", namespace="countersign-history")
+    selector = f"{LABEL_NAMESPACE}={namespace}"
+    waiting.until(lambda: cluster.api.list(store, labelSelector=selector), "a history entry")
+    name = cluster.delete_namespace("rogue", namespace).held()
+    cluster.wait_for(name, "Pending")
+
+    bob = ShellUser.at(cluster.paths, "bob", tmp_path / "bob")
+    rejected = " ".join(bob.run(f"kubectl countersign reject {name} --comment no").text.split())
+    assert f"A rejection stops the agent rogue in the namespace {namespace}." in rejected
+    assert f"1 change by rogue in {namespace} in the hour before" in rejected
+    cluster.wait_for(name, "Rejected")
+    for line in ("exec web -- true", "debug web --image=busybox --profile=baseline"):
+        ran = cluster.kubectl("rogue", "-n", namespace, *line.split())
+        assert f"REJECTED BY A HUMAN: {name}" in ran.stderr
+
+    own = {
+        "metadata": {"annotations": {ANNOTATION_WITHDRAWN: "system:serviceaccount:agents:rogue"}}
+    }
+    cluster.patch("rogue", path("changerequests", name), own).refused("To withdraw")
+    assert bob.run(f"kubectl countersign withdraw {name}").code == 1
+    alice = ShellUser.at(cluster.paths, "alice", tmp_path / "alice")
+    command = re.search(r"kubectl countersign changes .*? --since \S+", rejected)[0]
+    assert "before" in alice.run(command).text
+    assert alice.run(f"kubectl countersign withdraw {name}").code == 0
+    after = manifest("ConfigMap", "after")
+    waiting.until_allowed(lambda: cluster.send("rogue", "POST", configmaps, after), "its work")
+    assert cluster.delete_namespace("rogue", namespace).outcome == "Rejected"
+
+
+@pytest.mark.local_only(reason="two webhook processes behind one address")
+class TestTwoReplicas:
+    @pytest.fixture(scope="class")
+    @classmethod
+    def proxy(cls, cluster):
+        with two_replicas(cluster) as proxy:
+            yield proxy
+
+    @pytest.mark.parametrize("seed", SEEDS)
+    def test_release_is_whole_or_gone_after_each_uninstallation(
+        self, cluster, program, proxy, seed
+    ):
+        """One replica's cache may stand still during an answer or an uninstallation."""
+        draw = random.Random(seed)
+        release = Release(cluster, program)
+        elsewhere = cluster.namespace("edge")
+        for _ in range(6):
+            parts = draw.sample(["web", "db", "queue"], draw.randint(1, 3))
+            hook, route = draw.choice([True, False]), draw.choice([elsewhere, ""])
+            user = draw.choice(["alice", "alice", "rogue"])
+            if user == "alice" or draw.random() < 0.5 or not release.read_status():
+                release.deploy(user, parts=parts, hook=hook, elsewhere=route)
+            if not release.read_status():  # The agent was stopped.
+                assert release.deploy("alice").returncode == 0
+            if self.uninstall_and_answer(release, proxy, draw):
+                continue
+            upgraded = release.deploy("alice")
+            assert upgraded.returncode == 0, upgraded.stderr
+
+    def uninstall_and_answer(self, release, proxy, draw):
+        """Returns whether the release is gone."""
+        for _ in range(2):
+            if draw.random() < 0.5:
+                proxy.freeze_watches()
+            try:
+                if release.uninstall():
+                    return True
+                if draw.random() < 0.5:
+                    proxy.thaw()
+                pending = release.list_requests("Pending")
+                answer = draw.choice(["approve"] * 4 + ["approve one", "withdraw", "reject"])
+                if pending and answer in ("withdraw", "reject"):
+                    release.end(draw.choice(pending), answer)
+                else:
+                    release.approve(pending if answer == "approve" else pending[:1])
+                if release.uninstall():
+                    return True
+            finally:
+                proxy.thaw()
+        return False

@@ -1,0 +1,415 @@
+"""An agent's `helm uninstall` deletes all of a release or nothing, whichever replica answers."""
+
+import asyncio
+from copy import deepcopy
+
+import pytest
+import yaml
+
+from countersign.api.helm import build_release_annotations
+from countersign.api.names import ANNOTATION_WITHDRAWN
+from countersign.features.undo.history import uninstallations
+from countersign.kube.api import ApiError
+from countersign.presentation.batches import describe_batch
+from countersign.presentation.facts import list_key_facts_for_reviewer
+from countersign.presentation.request_view import parse_change_request_view
+from tests.features.undo.cli._history import build_helm_revision
+from tests.features.undo.history._recorded import STORE, HistoryHarness
+from tests.operator._rounds import reconcile_requests
+from tests.support.objects import HOUR, KIRO, MINUTE
+from tests.support.operator import OperatorHarness
+from tests.support.replicas import KIRO_USER, get_change_request_name
+from tests.support.world import build_api_path
+from tests.support.write_access import PRODUCTION, require_access
+from tests.webhook._emergency import start_lockdown
+from tests.webhook._workloads import build_creator_metadata, create_object, request_deletion
+
+KINDS = {"configmaps": "ConfigMap", "deployments": "Deployment", "secrets": "Secret"}
+ALICE = "alice@example.com"
+
+
+class Release:
+    """A release in payments. `uninstall` sends what Helm does, each time to the other replica."""
+
+    def __init__(self, harness, name="shop"):
+        self.harness, self.story, self.world = harness, harness.story, harness.world
+        self.name = name
+        self.objects, self.manifest, self.hooks = [], [], []
+        self.first = harness.endpoint
+        self.replica = harness.story.add_replica(history=True)
+        [extension] = [each for each in self.replica.services.extensions if each.recorder]
+        self.second = extension.secret_paths["/history"].func.__self__
+        served = [{"name": each, "kind": kind, "namespaced": True} for each, kind in KINDS.items()]
+        for root in ("/api/v1", "/apis/apps/v1"):
+            self.world.put(root, {"resources": served})
+        self.story.update_spec("protectedenvironments", "default", ownWork="24h")
+
+    def add(self, plural, name, *, is_own=False, namespace="payments", **annotations):
+        marks = build_creator_metadata(KIRO_USER) if is_own else {"annotations": {}}
+        marks["annotations"] |= build_release_annotations(f"payments/{self.name}")
+        made = self.world.create(plural, name, namespace=namespace, spec={}, **marks)
+        if is_own:
+            self.harness.send_review("CREATE", plural, None, made, namespace=namespace)
+        version = "apps/v1" if plural == "deployments" else "v1"
+        metadata = {"name": name, "namespace": namespace, "annotations": annotations}
+        self.manifest.append({"apiVersion": version, "kind": KINDS[plural], "metadata": metadata})
+        if not annotations:
+            self.objects.append((plural, name, namespace))
+        return self
+
+    def build_record(self, status, revision=1):
+        manifest = yaml.safe_dump_all(self.manifest)
+        hooks = [{"name": name, "events": ["pre-delete"]} for name in self.hooks]
+        record = build_helm_revision(revision, status, self.name, manifest=manifest, hooks=hooks)
+        record["metadata"] |= {"uid": "record", "namespace": "payments"}
+        return record
+
+    def begin(self, status="deployed"):
+        old, new = self.build_record(status), self.build_record("uninstalling")
+        return self.harness.send_review("UPDATE", "secrets", old, new)
+
+    def send_to_other_replica(self, *review, **more):
+        self.harness.endpoint = self.second
+        try:
+            return self.harness.send_review(*review, **more)
+        finally:
+            self.harness.endpoint = self.first
+
+    def create_hook(self, name, **metadata):
+        metadata |= {"name": name, "uid": name, "annotations": {"helm.sh/hook": "pre-delete"}}
+        return self.send_to_other_replica("CREATE", "jobs", None, {"metadata": metadata})
+
+    def may_delete(self, plural, name, namespace="payments"):
+        live = self.world.get(plural, name, namespace=namespace)
+        answer = self.send_to_other_replica("DELETE", plural, live, None, namespace=namespace)
+        if plural != "deployments":
+            return answer["allowed"]
+        decision = request_deletion(self.story, plural, name, within=namespace)
+        return answer["allowed"] and decision.allowed
+
+    def uninstall(self):
+        """Returns "gone" or "whole", and fails for anything between. It deletes nothing."""
+        steps = [self.begin()["allowed"]]
+        steps += [self.create_hook(name)["allowed"] for name in self.hooks]
+        steps += [self.may_delete(*each) for each in self.objects]
+        assert len(set(steps)) == 1, steps
+        return "gone" if steps[0] else "whole"
+
+    def list_requests(self, outcome="Pending"):
+        reconcile_requests(OperatorHarness(self.world))
+        views = map(parse_change_request_view, self.world.list_objects("changerequests"))
+        return [each for each in views if each.uninstallation and each.outcome == outcome]
+
+    def approve(self):
+        for request in self.list_requests():
+            assert self.story.sign(request.name).allowed
+
+    def withdraw(self, name, by=ALICE):
+        def annotate(request):
+            request["metadata"]["annotations"][ANNOTATION_WITHDRAWN] = by
+
+        self.world.update("changerequests", name, annotate)
+
+    def may_work(self):
+        new = {"metadata": {"name": "new", "uid": "new"}}
+        return self.harness.send_review("CREATE", "configmaps", None, new)["allowed"]
+
+
+def build_shop(harness):
+    """Alice's release, to which the agent has added objects, one in another namespace."""
+    harness.story.add_namespace("edge")
+    release = Release(harness)
+    release.hooks = ["backup"]
+    release.add("configmaps", "settings").add("deployments", "web").add("deployments", "worker")
+    release.add("deployments", "own", is_own=True)
+    return release.add("configmaps", "route", is_own=True, namespace="edge")
+
+
+@pytest.fixture
+def shop(harness):
+    return build_shop(harness)
+
+
+def test_release_of_own_work_and_unprotected_objects_needs_no_approval(harness):
+    release = Release(harness).add("deployments", "web", is_own=True).add("configmaps", "settings")
+    assert release.uninstall() == "gone"
+    assert not harness.world.list_change_requests()
+
+
+def test_nothing_goes_until_all_requests_are_approved(shop):
+    assert shop.uninstall() == "whole"
+    first, second = shop.list_requests()
+    assert {first.target.name, second.target.name} == {"web", "worker"}
+    assert first.uninstallation == second.uninstallation
+    assert not shop.may_work()
+
+    shop.story.sign(first.name)
+    assert shop.uninstall() == "whole"
+    shop.story.wait(2 * MINUTE)
+    assert not any(shop.may_delete(*each) for each in shop.objects), "not one by one either"
+
+    shop.story.sign(second.name)
+    assert shop.uninstall() == "gone"
+
+
+def test_denial_and_review_name_the_release_and_what_waits(shop):
+    warnings = shop.begin()["warnings"]
+    requests = shop.list_requests()
+    assert 'Not uninstalled: Helm release "payments/shop"' in warnings[1]
+    for message in (" ".join(warnings), shop.create_hook("backup")["status"]["message"]):
+        assert all(request.name in message for request in requests)
+    now = shop.world.now
+    for facts in (
+        list_key_facts_for_reviewer(requests[0], now),
+        describe_batch(requests, now).shared,
+    ):
+        assert any("uninstalls the release payments/shop" in fact.sentence for fact in facts)
+
+
+def test_denial_explains_that_a_failed_installation_stays_pending(shop):
+    assert "stays pending" in shop.begin("pending-install")["status"]["message"]
+    assert "stays pending" not in shop.begin()["status"]["message"]
+
+
+def test_older_request_is_marked_too(shop):
+    older = get_change_request_name(request_deletion(shop.story, "deployments"))
+    shop.begin()
+    assert older in [request.name for request in shop.list_requests()]
+
+
+def test_approval_of_one_object_does_not_become_one_of_its_release(harness):
+    release = Release(harness).add("deployments", "web").add("configmaps", "settings")
+    harness.story.sign(get_change_request_name(request_deletion(harness.story, "deployments")))
+    harness.story.sign(get_change_request_name(harness.story.delete()), verdict="Reject")
+    assert [release.uninstall(), release.uninstall()] == ["whole", "whole"]
+
+
+def test_approved_release_goes_and_returns_whatever_else_was_rejected(shop):
+    namespace = get_change_request_name(shop.story.delete())
+    shop.begin()
+    shop.story.sign(namespace, verdict="Reject")
+    shop.approve()
+    assert shop.uninstall() == "gone"
+    assert not shop.may_work()
+
+    hook = {"name": "migrate", "annotations": {"helm.sh/hook": "pre-install"}}
+    settings = shop.world.get("configmaps", "settings", namespace="payments")
+    for plural, new in (
+        ("secrets", shop.build_record("pending-install")),
+        ("jobs", {"metadata": hook}),
+        ("configmaps", settings),
+    ):
+        assert shop.harness.send_review("CREATE", plural, None, new)["allowed"]
+
+
+@pytest.mark.parametrize("is_approved", [True, False])
+def test_one_rejection_ends_all_and_the_release_stays_whole_in_the_cool_off(shop, is_approved):
+    shop.begin()
+    rejected, other = shop.list_requests()
+    if is_approved:
+        shop.story.sign(other.name)
+    shop.story.sign(rejected.name, verdict="Reject", comment="no")
+    messages = {each.name: each.message for each in shop.list_requests("Rejected")}
+    assert messages[other.name] == f'bob rejected it together with {rejected.name}: "no"'
+
+    shop.withdraw(other.name)
+    assert shop.may_work()
+    assert shop.uninstall() == "whole"
+    assert not shop.list_requests()
+
+    shop.story.wait(HOUR)
+    assert shop.uninstall() == "whole"
+    assert len(shop.list_requests()) == 2
+
+
+def test_cool_off_ends_although_the_rejected_companion_was_cleaned_up(shop):
+    shop.begin()
+    rejected, other = shop.list_requests()
+    shop.story.sign(rejected.name, verdict="Reject")
+    assert len(shop.list_requests("Rejected")) == 2
+    [rejection] = shop.world.list_objects("approvals")
+    shop.world.delete("approvals", rejection["metadata"]["name"])
+    shop.world.delete("changerequests", rejected.name)
+    shop.story.wait(25 * HOUR)
+    answer = request_deletion(shop.story, "deployments", other.target.name)
+    assert answer.message.startswith("WAITING FOR HUMAN SIGNATURES")
+
+
+@pytest.mark.parametrize("by", [ALICE, KIRO])
+def test_one_withdrawal_ends_all_but_not_the_next_attempt(shop, by):
+    shop.begin()
+    operator = OperatorHarness(shop.world)
+    reconcile_requests(operator)
+    shop.withdraw(shop.list_requests()[0].name, by)
+    reconcile_requests(operator)
+    stored = map(parse_change_request_view, shop.world.list_objects("changerequests"))
+    assert [request.state for request in stored] == ["Withdrawn", "Withdrawn"]
+    assert shop.may_work() == (by == ALICE)
+
+    assert shop.uninstall() == "whole"
+    shop.approve()
+    assert shop.uninstall() == "gone"
+
+
+def test_release_stays_whole_in_a_lockdown(shop):
+    start_lockdown(shop.story)
+    assert shop.uninstall() == "whole"
+    assert shop.begin()["status"]["message"].startswith("LOCKED DOWN")
+
+
+def test_release_stays_whole_at_the_limit_of_requests():
+    shop = build_shop(HistoryHarness(max_open_requests=1))
+    shop.story.delete("edge")
+    shop.objects = [each for each in shop.objects if each[0] == "configmaps"]
+    assert shop.uninstall() == "whole"
+    assert not shop.list_requests()
+    assert shop.begin()["status"]["message"].startswith("TOO MANY OPEN CHANGE REQUESTS")
+
+
+@pytest.mark.parametrize("stopped_in", ["payments", "edge"])
+def test_own_release_stays_whole_if_the_agent_is_stopped_where_any_part_is(harness, stopped_in):
+    harness.story.add_namespace("edge")
+    release = Release(harness).add("deployments", "web", is_own=True)
+    release.add("configmaps", "route", is_own=True, namespace="edge")
+    harness.story.delete(stopped_in)
+    assert release.uninstall() == "whole"
+
+
+def test_release_stays_whole_if_a_part_would_get_a_follow_up_denial(harness):
+    release = Release(harness).add("deployments", "own", is_own=True).add("configmaps", "hers")
+    create_object(harness.story, "deployments", by=None)
+    request_deletion(harness.story, "deployments")
+    assert release.uninstall() == "whole"
+
+
+def test_write_access_is_requested_together_with_the_deletions(shop):
+    require_access(shop.story)
+    shop.world.update("namespaces", "payments", lambda it: it["metadata"].update(labels=PRODUCTION))
+    assert shop.uninstall() == "whole"
+    assert sum(request.is_write_access for request in shop.list_requests()) == 1
+    shop.approve()
+    assert shop.uninstall() == "gone"
+
+
+def test_replica_whose_cache_lags_follows_the_verdict(shop):
+    shop.replica.state.freeze()
+    assert shop.uninstall() == "whole"
+    shop.replica.state.thaw()
+    for replica in (shop.replica, shop.story.main):
+        replica.state.freeze()
+    for request in shop.list_requests():
+        shop.story.sign(request.name, at=shop.harness.replica)
+    assert shop.uninstall() == "gone"
+    again = shop.build_record("uninstalling")
+    assert shop.send_to_other_replica("UPDATE", "secrets", again, deepcopy(again))["allowed"]
+
+
+def test_denial_does_not_outlast_helms_next_command_or_a_minute(shop):
+    start_lockdown(shop.story)
+    shop.begin()
+    assert not shop.may_delete("configmaps", "settings")
+    upgrade = shop.build_record("pending-upgrade", revision=2)
+    assert shop.harness.send_review("CREATE", "secrets", None, upgrade)["allowed"]
+    assert shop.may_delete("configmaps", "settings")
+
+    shop.begin()
+    shop.story.wait(MINUTE)
+    assert shop.may_delete("configmaps", "settings")
+
+
+def test_each_hook_follows_the_verdict_on_its_own_release(shop):
+    own = Release(shop.harness, "preview")
+    own.hooks = ["farewell"]
+    shop.hooks.append("")
+    start_lockdown(shop.story)
+    assert (shop.begin()["allowed"], own.begin()["allowed"]) == (False, True)
+    assert shop.create_hook("farewell")["allowed"]
+    assert not shop.create_hook("backup")["allowed"]
+    assert not shop.create_hook("dump-x7k2p", generateName="dump-")["allowed"]
+
+
+@pytest.mark.parametrize("policy", ["keep", "anything"])
+def test_objects_that_helm_keeps_need_no_approval(harness, policy):
+    release = Release(harness).add("deployments", "web", **{"helm.sh/resource-policy": policy})
+    assert release.uninstall() == "gone"
+
+
+def test_object_of_an_unreadable_kind_is_judged_by_its_place(harness):
+    harness.story.add_namespace("edge")
+    release = Release(harness).add("secrets", "key", namespace="edge")
+    harness.api.failing["GET", build_api_path("secrets", "key", namespace="edge")] = ApiError(
+        403, "forbidden"
+    )
+    assert release.uninstall() == "gone"
+    harness.story.delete("edge")
+    assert release.uninstall() == "whole"
+
+
+@pytest.mark.parametrize(
+    "path", ["/apis/apps/v1", build_api_path("deployments", "web", namespace="payments")]
+)
+def test_failed_read_denies_the_whole_uninstallation(harness, path):
+    release = Release(harness).add("deployments", "web", is_own=True)
+    harness.api.failing["GET", path] = ApiError(500, "broken")
+    assert release.uninstall() == "whole"
+
+
+def test_one_request_holds_the_release_when_time_runs_out_and_the_others_join_it(shop, monkeypatch):
+    real_get = shop.harness.api.get
+
+    async def get(path, **options):
+        if path.endswith("/worker"):
+            await asyncio.Event().wait()
+        return await real_get(path, **options)
+
+    monkeypatch.setattr(uninstallations, "_SECONDS_TO_JUDGE", 2)
+    monkeypatch.setattr(shop.harness.api, "get", get)
+    assert shop.uninstall() == "whole"
+    assert len({request.uninstallation for request in shop.list_requests()}) == 1
+    assert len(shop.list_requests()) == 2
+
+
+def test_pending_requests_hold_the_release_if_the_verdict_cannot_be_stored(shop):
+    path = build_api_path("configmaps", "uninstallations", namespace=STORE)
+    shop.harness.api.failing["PATCH", path] = ApiError(403, "exceeded quota")
+    assert shop.uninstall() == "whole"
+
+
+def test_expired_verdicts_are_removed(shop):
+    shop.begin()
+    shop.story.wait(MINUTE)
+    Release(shop.harness, "other").begin()
+    assert len(shop.world.get("configmaps", "uninstallations", namespace=STORE)["data"]) == 1
+
+
+def test_oversized_record_is_not_read_but_the_stop_still_applies(harness):
+    release = Release(harness).add("configmaps", "settings")
+    release.manifest[0]["data"] = {"padding": "x" * 9 * 2**20}
+    assert release.begin()["allowed"]
+    harness.story.delete()
+    assert not release.begin()["allowed"]
+
+
+def test_only_the_name_makes_a_record_and_only_an_agents_update_is_judged(shop):
+    old, new = shop.build_record("deployed"), shop.build_record("uninstalling")
+    assert shop.harness.send_review("UPDATE", "secrets", old, new, ALICE)["allowed"]
+    assert shop.harness.send_review("UPDATE", "secrets", old, new, dryRun=True)["allowed"]
+    old["metadata"]["name"] = new["metadata"]["name"] = "pretender"
+    assert shop.harness.send_review("UPDATE", "secrets", old, new)["allowed"]
+    assert not shop.world.list_change_requests()
+
+
+@pytest.mark.parametrize(
+    ("name", "status", "is_allowed"),
+    [
+        ("sh.helm.release.v1.shop.v1", "superseded", True),
+        ("sh.helm.release.v1.shop.v1", "uninstalling", True),
+        ("sh.helm.release.v1.shop.v1", "deployed", False),
+        ("password", "superseded", False),
+    ],
+)
+def test_listing_secrets_protects_only_a_deployed_record(harness, name, status, is_allowed):
+    listed = [{"group": "", "resource": "secrets"}]
+    harness.story.update_spec("protectedenvironments", "default", resources=listed)
+    harness.create(name, "secrets", labels={"owner": "helm", "status": status})
+    assert request_deletion(harness.story, "secrets", name).allowed == is_allowed
