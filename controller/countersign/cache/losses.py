@@ -13,7 +13,7 @@ not among the losses, whose numbers reviewers sign.
 """
 
 import asyncio
-from collections.abc import Collection
+from collections.abc import Collection, Mapping
 from dataclasses import replace
 from functools import partial
 from urllib.parse import quote
@@ -41,12 +41,16 @@ from countersign.cache.owners import (
     is_ephemeral_pvc,
     trim_to_ownership_fields,
 )
+from countersign.cache.shared_reads import SharedReads
 from countersign.cache.targets import ApiTargetReader, build_namespace_path, build_pvcs_path
 from countersign.cache.workload_owners import find_owned_workloads
 from countersign.decision.snapshot import Snapshot
 from countersign.kube.api import METADATA_ONLY, Api, ApiError
 from countersign.kube.document import JsonObject, get_string, get_uid, is_metadata_only
 from countersign.kube.errors import CannotDecideError, MalformedObjectError
+
+type _Candidates = tuple[Mapping[GroupResource, str], ObjectsByKind]
+"""By kind, the path of its API, and the metadata of its objects."""
 
 
 class LossCounter:
@@ -58,6 +62,7 @@ class LossCounter:
         self._api = api
         self._reader = reader
         self._with_dependents = with_dependents
+        self._shared_candidates = SharedReads[_Candidates]()
         self._creators = LossCreatorReader(api, reader, with_mounts=with_dependents)
 
     async def compute_losses(
@@ -156,7 +161,26 @@ class LossCounter:
 
         Raises ApiError, MalformedObjectError, CannotDecideError.
         """
-        within = f"/namespaces/{quote(target.namespace, safe='')}" if target.namespace else ""
+        # Helm deletes all objects of a kind at once, and each needs the same lists.
+        list_all = partial(self._list_candidates, target.namespace, timeout)
+        paths, candidates = await self._shared_candidates.join(target.namespace, list_all)
+        read = partial(self._reader.read_partial, timeout=timeout)
+        pvcs = losses.dependents or Dependents()
+        pvc_uids = [each.uid for each in pvcs.listed]
+        workloads = await find_owned_workloads(self._api, read, target, candidates, pvc_uids)
+
+        found = [_build_dependent(each, paths[each.kind]) for each in workloads]
+        dependents = Dependents((*found, *pvcs.listed))
+        uids = {each.uid for each in workloads}
+        owned = {
+            kind: [each for each in listed if get_uid(each) in uids]
+            for kind, listed in candidates.items()
+        }
+        return replace(losses, workloads=workloads, dependents=dependents), owned
+
+    async def _list_candidates(self, namespace: str, timeout: float) -> _Candidates:
+        """Lists what an object in this namespace could own. Raises ApiError, MalformedObjectError."""
+        within = f"/namespaces/{quote(namespace, safe='')}" if namespace else ""
         served = await discover_namespaced_kinds(
             self._api, CREATOR_TRACKED_KINDS - {PVCS}, timeout=timeout
         )
@@ -164,7 +188,7 @@ class LossCounter:
             if says_nothing_about_kind(error):
                 raise error
 
-        async def list_candidates(kind: GroupResource) -> list[JsonObject]:
+        async def list_kind(kind: GroupResource) -> list[JsonObject]:
             path = f"{served.paths[kind]}{within}/{kind.resource}"
             try:
                 return await self._reader.list_objects(
@@ -176,20 +200,8 @@ class LossCounter:
                 return []  # One broken operator must not block all deletions for days.
 
         kinds = sorted(served.paths, key=str)
-        listed = await asyncio.gather(*map(list_candidates, kinds))
-        candidates = dict(zip(kinds, listed, strict=True))
-        read = partial(self._reader.read_partial, timeout=timeout)
-        pvcs = losses.dependents or Dependents()
-        pvc_uids = [each.uid for each in pvcs.listed]
-        workloads = await find_owned_workloads(self._api, read, target, candidates, pvc_uids)
-
-        found = [_build_dependent(each, served.paths[each.kind]) for each in workloads]
-        dependents = Dependents((*found, *pvcs.listed))
-        uids = {each.uid for each in workloads}
-        owned = {
-            kind: [each for each in candidates[kind] if get_uid(each) in uids] for kind in kinds
-        }
-        return replace(losses, workloads=workloads, dependents=dependents), owned
+        listed = await asyncio.gather(*map(list_kind, kinds))
+        return served.paths, dict(zip(kinds, listed, strict=True))
 
 
 def get_extra_protected_kinds(snapshot: Snapshot, target: Target) -> frozenset[GroupResource]:

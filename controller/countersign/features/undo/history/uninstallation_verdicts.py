@@ -12,20 +12,22 @@ import logging
 from collections.abc import Mapping
 from contextlib import suppress
 from datetime import datetime, timedelta
+from functools import partial
 from typing import Final
 
 from pydantic import BaseModel, ValidationError
 
 from countersign.api.digests import hash_canonical_json
+from countersign.cache.shared_reads import SharedReads
 from countersign.kube.api import Api, ApiError, Clock, ConflictError, NotFoundError
-from countersign.kube.document import get_string_map
+from countersign.kube.document import JsonObject, get_string_map
 
 _log: Final = logging.getLogger(__name__)
 
 LIFETIME: Final = timedelta(minutes=1)
 _NAME: Final = "uninstallations"
 _MAX_VERDICTS: Final = 100  # The newest ones stay, so that they always fit into the ConfigMap.
-_TIMEOUT: Final = 1.0
+_TIMEOUT: Final = 3.0
 
 
 class UninstallationVerdict(BaseModel, frozen=True):
@@ -47,6 +49,7 @@ class VerdictStore:
         self._clock = clock
         self._collection = f"/api/v1/namespaces/{store}/configmaps"
         self._path = f"{self._collection}/{_NAME}"
+        self._reads = SharedReads[JsonObject]()
 
     async def list_verdicts(self, username: str) -> list[UninstallationVerdict]:
         """The user's current verdicts, the newest first."""
@@ -77,7 +80,8 @@ class VerdictStore:
 
     async def _read(self) -> Mapping[str, str]:
         try:
-            return get_string_map(await self._api.get(self._path, timeout=_TIMEOUT), "data")
+            read = partial(self._api.get, self._path, timeout=_TIMEOUT)
+            return get_string_map(await self._reads.join(self._path, read), "data")
         except NotFoundError:
             return {}
         except ApiError as error:
