@@ -68,7 +68,8 @@ def build_advice(request: Request, pending: ChangeRequest, facts: DecisionFacts)
     if not isinstance(change, Deletion):
         return DenialAdvice(can_confirm=can_confirm)
     deletes = request.operation is Operation.DELETE
-    can_update = not any(each.requires_write_access for each in facts.applicable.environments)
+    needs_access = any(each.requires_write_access for each in facts.applicable.environments)
+    can_update = not needs_access and not pending.uninstallation  # That stops the agent.
     hint = ""
     if is_scale_to_zero(request) and can_update:
         hint = _SCALE_TO_ZERO_HINT

@@ -33,6 +33,7 @@ from countersign.api.outcomes import TOO_FEW_REVIEWERS
 from countersign.api.protected_kinds import KINDS, NAMESPACES, REVIEWERS, get_affected_namespace
 from countersign.api.shortfalls import describe_shortfalls
 from countersign.api.types import ChangeRequest, Lockdown, Target
+from countersign.api.usernames import omit_short_names
 from countersign.decision.advice import (
     NO_ADVICE,
     NOTHING_UNINSTALLED,
@@ -350,7 +351,8 @@ def _build_follow_up_denial(
         outcome = "Rejected" if block.rejected else "Refused"
         words = "REJECTED BY A HUMAN" if block.rejected else "WITHDRAWN BY YOU"
         period = f"Until {format_time(block.until)}"
-    sponsors = format_truncated_list(block.request.requester.sponsors, _MAX_NAMES_LISTED, " or ")
+    sponsor_names = omit_short_names(block.request.requester.sponsors)
+    sponsors = format_truncated_list(sponsor_names, _MAX_NAMES_LISTED, " or ")
     answer = _build_denial(
         Reason.AFTER_REFUSAL,
         _build_causes(outcome, name, needs_human=True),

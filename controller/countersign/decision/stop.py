@@ -62,9 +62,10 @@ def _find_stopping_block(
 ) -> FollowUpBlock | None:
     """Each write of an agent comes here, so it evaluates only the requests that may stop it."""
     for request in list_recent_requests(agent, snapshot, now):
-        if request.executed or not _concerns_namespace(request, namespace):
+        uninstalls_here = _uninstalls_in(request, namespace)
+        is_here = uninstalls_here or get_affected_namespace(request.target) == namespace
+        if request.executed or not is_here:
             continue
-        uninstalls_here = request.uninstallation and request.uninstallation.namespace == namespace
         stops_while_pending = request.deletes_namespace or uninstalls_here
         may_be_rejected = request.meta.name in snapshot.approvals
         if not (stops_while_pending or may_be_rejected):
@@ -77,10 +78,8 @@ def _find_stopping_block(
     return None
 
 
-def _concerns_namespace(request: ChangeRequest, namespace: str) -> bool:
-    if request.uninstallation and request.uninstallation.namespace == namespace:
-        return True
-    return get_affected_namespace(request.target) == namespace
+def _uninstalls_in(request: ChangeRequest, namespace: str) -> bool:
+    return request.uninstallation is not None and request.uninstallation.namespace == namespace
 
 
 def is_freed_by_approval(
@@ -109,11 +108,11 @@ def is_freed_by_approval(
 def _would_free(change_request: ChangeRequest, request: Request, namespace: str) -> bool:
     if change_request.deletes_namespace and change_request.target.name == namespace:
         return True
-    if uninstallation := change_request.uninstallation:
-        # A hook does not name its release, so it counts for each release in the namespace.
-        is_hook = bool(helm.get_hook_events(request)) and uninstallation.namespace == namespace
-        return is_hook or uninstallation.release == helm.find_release(request)
-    return (request.kind, request.namespace, request.target_name) in _list_subjects(change_request)
+    # A hook does not name its release, so it counts for each release in the namespace.
+    if helm.get_hook_events(request) and _uninstalls_in(change_request, namespace):
+        return True
+    written = {(request.kind, request.namespace, request.target_name), helm.find_release(request)}
+    return not written.isdisjoint(_list_subjects(change_request))
 
 
 def _list_subjects(request: ChangeRequest) -> set[_ObjectName | str]:
