@@ -2078,6 +2078,7 @@ spec:
             required:
             - usernames
             type: object
+            x-kubernetes-map-type: atomic
           status:
             description: The observed state of this person's keys.
             properties:

@@ -167,6 +167,7 @@ spec:
             required:
             - usernames
             type: object
+            x-kubernetes-map-type: atomic
           status:
             description: The observed state of this person's keys.
             properties:

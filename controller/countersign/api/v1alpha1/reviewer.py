@@ -127,6 +127,9 @@ REVIEWER = Kind(
     description="A person who may approve change requests. A quorum counts the person once, however many usernames and keys they have.",
     spec=ReviewerSpec,
     status=ReviewerStatus,
+    # A server-side apply then replaces the whole spec, or fails. Otherwise it would keep a key that
+    # somebody added by hand. Atomic lists are not enough, because a manifest may omit a list.
+    spec_extra={"x-kubernetes-map-type": "atomic"},
     columns=(
         PrinterColumn("Usernames", ".spec.usernames", "This person's Kubernetes usernames."),
         PrinterColumn("Teams", ".spec.teams", "This person's teams."),
