@@ -21,6 +21,7 @@ from countersign.cli.console.printed_commands import format_kubectl
 from countersign.cli.registering.agent_setup import build_sponsor_bindings
 from countersign.cli.registering.sponsors import build_sponsor_patches
 from countersign.cli.reviewing.request_names import REVIEWERS
+from countersign.decision.config_validation import list_available_approvers
 from countersign.decision.identify import is_machine_username
 from countersign.decision.registration import do_new_reviewers_need_approval
 from countersign.decision.snapshot import Snapshot
@@ -47,6 +48,7 @@ def check_people(
     for reviewer in reviewers:
         if error := parse_or_substitute("reviewers", reviewer)[1]:
             yield Finding(FindingState.CHECK, f"doctor cannot count a reviewer: {error}.")
+    yield from _check_registration(snapshot, now)
     yield from _check_quorums(snapshot, rbac.parse(), now)
     yield from check_expiring_keys(snapshot, now)
     yield from _check_who_may_run_agents(snapshot, rbac)
@@ -102,6 +104,20 @@ def _check_sponsors_may_withdraw(
             "Some sponsors cannot end their agents' write access, unless one of their groups may patch change requests. These commands allow it:",
             "run the commands above, or make the same change in Git",
             tuple(commands),
+        )
+
+
+def _check_registration(snapshot: Snapshot, now: datetime) -> Iterator[Finding]:
+    """Fails if nobody could approve a new reviewer, as after a rebuild with closed registration."""
+    default = snapshot.default_environment
+    if default is None or not do_new_reviewers_need_approval(snapshot, now):
+        return
+    eligible = len(list_available_approvers(default, snapshot, now))
+    if eligible < default.approvals.required:
+        yield Finding(
+            FindingState.FAILED,
+            f"Registration is closed, and too few reviewers can approve a new one. Reviewers needed: {default.approvals.required}. Eligible: {eligible}.",
+            f"on a rebuilt cluster, restore before you close registration: {MANUAL}operations/back-up.md#restore. Otherwise, break glass: {MANUAL}operations/break-glass.md",
         )
 
 
