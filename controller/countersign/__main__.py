@@ -31,6 +31,7 @@ _COMMANDS: Final = {
     "add agent": "countersign.cli.commands.add_agent:agent_command",
     "remove reviewer": "countersign.cli.commands.remove:reviewer_command",
     "remove agent": "countersign.cli.commands.remove:agent_command",
+    "sync": "countersign.cli.commands.sync:sync_command",
     "protect": "countersign.cli.commands.protect:protect_command",
     "run": "countersign.app.plugin:run_command",
     "kubeconfig": "countersign.cli.commands.run:kubeconfig_command",
@@ -94,6 +95,7 @@ Respond to an incident:
 Administer Countersign:
   add                register a reviewer, an agent or a cloud account
   remove             remove a reviewer or an agent, with the permissions that add gave them
+  sync FILE          make the agents and reviewers match a roster
   protect            set how many approvals a namespace requires, and from whom
   doctor             verify that protection is in force, and list open problems
   posture            show how agents could bypass Countersign with their permissions

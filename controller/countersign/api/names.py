@@ -28,6 +28,8 @@ ALL_AGENTS: Final = "agents"
 
 `add agent` creates such a namespace.
 """
+LABEL_ROSTER: Final = f"{GROUP}/roster"
+"""The label on a Reviewer or an AgentIdentity that names the roster from which `sync` manages it."""
 LABEL_PERSON: Final = f"{GROUP}/made-by"
 """The label on objects that a person created in a namespace where people also need approval."""
 

@@ -166,7 +166,7 @@ def renew_passkeys(name: str, existing_reviewer: JsonObject, expiry: KeyExpiry) 
         for field, keys in passkeys.items()
         if keys
     }
-    return _build_reviewer_manifest(get_name(existing_reviewer), **later)
+    return build_reviewer_manifest(get_name(existing_reviewer), **later)
 
 
 def find_existing_reviewer(cluster: KubectlClient, name: str) -> JsonObject:
@@ -221,7 +221,7 @@ def build_reviewer_manifests(
         field: build_new_key_entries(_load_public_keys(key_source, terminal), keys, expiry),
     }
     documents: list[JsonObject] = [
-        _build_reviewer_manifest(short, **{name: value for name, value in spec.items() if value})
+        build_reviewer_manifest(short, **{name: value for name, value in spec.items() if value})
     ]
     if names and with_binding:
         documents.append(build_reviewer_binding(short, names))
@@ -273,7 +273,7 @@ def replace_reviewer_keys(
             "If reviewer registration is closed, other reviewers must approve the new key. Until they do, the old keys remain valid.\n"
             f"If an old key has leaked, remove it now. That requires no approval: kubectl edit {REVIEWERS} {short}"
         )
-    return _build_reviewer_manifest(
+    return build_reviewer_manifest(
         short,
         **{
             **get_mapping(existing_reviewer, "spec"),
@@ -311,5 +311,5 @@ def _load_public_keys(key_source: str, terminal: Terminal) -> Sequence[FoundKey]
     return found.keys
 
 
-def _build_reviewer_manifest(name: str, **spec: object) -> Json:
+def build_reviewer_manifest(name: str, **spec: object) -> Json:
     return {"apiVersion": API_VERSION, "kind": "Reviewer", "metadata": {"name": name}, "spec": spec}

@@ -9,4 +9,7 @@
 4. `apply.py` shows the manifests, asks, and applies them.
 
 `removal.py` plans the reverse.
+
+`sync` reads a roster (`roster_file.py`), finds its people's objects (`roster_objects.py`), and plans
+its requests (`roster_steps.py`, `roster_plan.py`).
 """

@@ -1,6 +1,6 @@
 """Builds the manifests for a new agent: its ServiceAccount, its AgentIdentity and its RBAC."""
 
-from collections.abc import Sequence
+from collections.abc import Collection, Sequence
 from typing import Final
 
 from countersign.api.names import ALL_AGENTS, API_VERSION, GROUP, LABEL_ACCOUNTS, RBAC
@@ -82,6 +82,15 @@ def build_agent_manifests(
         ),
         *build_sponsor_bindings(name, users_who_may_run),
         *_build_rbac_for_watching_namespaces(name, account, named_namespaces),
+    ]
+
+
+def build_possible_agent_manifests(name: str, namespaces: Collection[str]) -> list[Json]:
+    """Returns the manifests of `add agent` with -n, with --read, and for the whole cluster."""
+    return [
+        *build_agent_manifests(name, [], users_who_may_run=["anybody"]),
+        *build_agent_manifests(name, [], allowed_namespaces=[AGENTS_NAMESPACE, *namespaces]),
+        *build_agent_manifests(name, [], read_namespaces=[AGENTS_NAMESPACE, *namespaces]),
     ]
 
 

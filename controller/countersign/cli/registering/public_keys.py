@@ -77,9 +77,14 @@ def load_public_keys(source: str) -> FoundKeys:
 
     Each key is returned with its comment. Raises CountersignError.
     """
+    return parse_key_lines(_read_source_lines(source), source)
+
+
+def parse_key_lines(lines: Sequence[str], source: str) -> FoundKeys:
+    """Raises CountersignError, which begins with `source`, if no line is a valid key."""
     found: dict[bytes, FoundKey] = {}
     errors = []
-    for line in _read_source_lines(source):
+    for line in lines:
         if len(_KEY_DATA.findall(line)) > 1:
             raise CountersignError(
                 f"{source}: one line has several keys, as after joining files that lack a final newline. Put each key on a line of its own."

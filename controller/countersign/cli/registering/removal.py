@@ -29,6 +29,7 @@ from countersign.cli.registering.agent_setup import (
     build_agent_manifests,
     build_change_request_role_binding,
     build_existing_account_manifests,
+    build_possible_agent_manifests,
     build_sponsor_bindings,
 )
 from countersign.decision.config_validation import list_available_approvers
@@ -133,11 +134,7 @@ def _build_possible_manifests(agent: str, rbac: RbacObjects) -> Sequence[JsonObj
         for rule in parse_role(role)[1]:
             if "namespaces" in rule.resources:
                 namespaces |= rule.names
-    return [
-        *build_agent_manifests(agent, [], users_who_may_run=["anybody"]),
-        *build_agent_manifests(agent, [], allowed_namespaces=[AGENTS_NAMESPACE, *namespaces]),
-        *build_agent_manifests(agent, [], read_namespaces=[AGENTS_NAMESPACE, *namespaces]),
-    ]
+    return build_possible_agent_manifests(agent, namespaces)
 
 
 def _list_bound_subjects(identity: JsonObject, requests: JsonObject) -> Iterator[JsonObject]:
@@ -169,17 +166,17 @@ def _find_sponsor_bindings(agents: Iterable[str], rbac: RbacObjects) -> list[Jso
 
 def _select_added(live: Iterable[JsonObject], manifests: Iterable[JsonObject]) -> list[JsonObject]:
     """The live objects that count as created by `add`, as this module's docstring defines it."""
-    by_key = {_get_key(each): each for each in manifests}
+    by_key = {get_object_key(each): each for each in manifests}
     return [
         each
         for each in live
-        if (manifest := by_key.get(_get_key(each)))
+        if (manifest := by_key.get(get_object_key(each)))
         and each.get("roleRef") == manifest.get("roleRef")
         and all(rule in get_list(manifest, "rules") for rule in get_list(each, "rules"))
     ]
 
 
-def _get_key(document: JsonObject) -> tuple[str, str, str]:
+def get_object_key(document: JsonObject) -> tuple[str, str, str]:
     return document["kind"], get_namespace(document), get_name(document)
 
 
@@ -203,8 +200,8 @@ def _unbind(binding: JsonObject, subjects: Sequence[JsonObject]) -> list[Step]:
 
 def _apply_steps(steps: Sequence[Step], rbac: RbacObjects) -> RbacObjects:
     """RBAC with the bindings as these steps would leave them."""
-    changed = {_get_key(step.document) for step in steps}
-    bindings = [each for each in rbac.bindings if _get_key(each) not in changed]
+    changed = {get_object_key(step.document) for step in steps}
+    bindings = [each for each in rbac.bindings if get_object_key(each) not in changed]
     narrowed = [step for step in steps if step.subjects]
     bindings += [{**step.document, "subjects": step.remaining_subjects} for step in narrowed]
     return RbacObjects(rbac.roles, bindings)
@@ -234,11 +231,10 @@ def _check_no_permissions_remain(
         raise CountersignError("\n  ".join([f"{problem} {remedy}", *sorted(kept)]))
 
 
-def _describe_lost_quorums(
-    name: str, rbac: RbacObjects, before: Snapshot, now: datetime
-) -> Iterator[str]:
-    others = {key: each for key, each in before.reviewers.items() if key != name}
-    after = replace(before, reviewers=others)
+def list_lost_quorums(
+    before: Snapshot, after: Snapshot, rbac: RbacObjects, now: datetime
+) -> list[str]:
+    """Describes each environment, and each agent, for which too few reviewers would be left."""
     lost = []
     for key, environment in before.environments.items():
         left = len(list_available_approvers(environment, after, now))
@@ -247,8 +243,14 @@ def _describe_lost_quorums(
             lost.append(f"environment {key}. Reviewers needed: {required}. Left: {left}.")
     known = set(find_unreachable_quorums(before, rbac.parse(), now))
     unreachable = find_unreachable_quorums(after, rbac.parse(), now)
-    lost += [str(each) for each in unreachable if each not in known]
-    if lost:
+    return lost + [str(each) for each in unreachable if each not in known]
+
+
+def _describe_lost_quorums(
+    name: str, rbac: RbacObjects, before: Snapshot, now: datetime
+) -> Iterator[str]:
+    others = {key: each for key, each in before.reviewers.items() if key != name}
+    if lost := list_lost_quorums(before, replace(before, reviewers=others), rbac, now):
         yield f"Without {name}, these quorums cannot be reached. If you can, register a successor first: {MANUAL}administration/manage-reviewers.md#add-a-reviewer"
         yield from (f"  {each}" for each in lost)
 

@@ -1,22 +1,21 @@
-# The roster. Replace the example's teams with yours, and install this chart twice: as the releases
-# roster-agents and roster-reviewers. docs/administration/manage-reviewers.md has the commands.
-#
-# Helm rejects objects that exist already, such as the namespace `agents` after `add agent`. To
-# adopt them, add --take-ownership once.
+# A roster for `kubectl countersign sync`. Replace the example's teams with yours.
 
+# `sync` labels this roster's people with its name, and leaves those of other rosters alone.
+name: engineering
 # Each person gets an agent of their own, such as claude-alice, which only they can start.
 agent: claude
 
 teams:
 # A ProtectedEnvironment can name the team in `approvals.teams`.
 - name: payments
-  # The team's agents work here. These namespaces must exist: the chart never creates or deletes one.
+  # The team's agents work here. `sync` never creates or deletes these namespaces.
   namespaces:
   - payments
   - payments-staging
   # `usernames` are those that `kubectl auth whoami` can show for the person.
   # Whoever has `keys` is also a reviewer. A key is the line in a file such as ~/.ssh/id_ed25519.pub.
-  # A key that expires, such as a passkey, is {name: phone, publicKey: LINE, notAfter: "TIME"}.
+  # A key that expires, such as a passkey, is {publicKey: LINE, notAfter: 2030-01-31T00:00:00Z}.
+  # `confirmingKeys` have the same form.
   # When you remove somebody's last key, leave `keys: []`, so that they stay registered.
   people:
   - {name: alice, usernames: [alice@example.com], keys: [REPLACE-WITH-THE-KEY-OF-ALICE]}
@@ -27,6 +26,7 @@ teams:
 - name: search
   namespaces:
   - search
+  # For somebody in several teams, write the same line in each.
   people:
   - {name: dave, usernames: [dave@example.com], keys: [REPLACE-WITH-THE-KEY-OF-DAVE]}
   - {name: erin, usernames: [erin@example.com], keys: [REPLACE-WITH-THE-KEY-OF-ERIN]}
