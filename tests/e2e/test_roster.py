@@ -1,10 +1,9 @@
-"""Keeps forty people in docs/examples/roster, and follows the steps of the manual's page on reviewers.
+"""Keeps forty people in a roster, and follows the steps of the manual's page on reviewers.
 
-A pipeline installs the roster, and registration is closed. Each test changes other people of it.
+A pipeline syncs the roster, and registration is closed. Each test changes other people of it.
 """
 
 import re
-import shutil
 from dataclasses import dataclass
 from pathlib import Path
 
@@ -15,7 +14,6 @@ from tests.controlplane import people, waiting
 from tests.controlplane.api import Json, path
 from tests.controlplane.cluster import Cluster
 from tests.controlplane.objects import manifest
-from tests.controlplane.paths import ROOT
 from tests.docs.pages import load_page
 from tests.e2e import _life
 from tests.e2e._team import install_without_a_team, run_as_agent, wait_until_in_force
@@ -26,10 +24,10 @@ pytestmark = [
     pytest.mark.timeout(600),
 ]
 
-EXAMPLE = "docs/examples/roster"
 PAGE = load_page("docs/administration/manage-reviewers.md")
-AGENTS, REVIEWERS = PAGE.section("Keep a roster in Git").blocks("sh")[0].lines
-SERVER_SIDE = REVIEWERS.replace("--server-side=false", "--server-side=true")
+CHECK, JOB = PAGE.section("Keep a roster in Git").blocks("sh")[0].lines
+SYNC = JOB.partition(" ||")[0]
+AWAITS_APPROVAL = 75
 # The reviewers of each team, and its other people. Alice is also a cluster administrator.
 TEAMS = {
     "platform": ("alice ben cem", "dia eli fay gus hal"),
@@ -75,12 +73,11 @@ class Company:
         self.teams[team]["people"].remove(person)
         return person
 
-    def sync(self, command):
+    def sync(self, command=SYNC):
         """Runs a command as the pipeline, on the roster as it is now."""
         pipeline = self.shell("pipeline")
-        copy = shutil.copytree(ROOT / EXAMPLE, pipeline.folder / EXAMPLE, dirs_exist_ok=True)
-        roster = {"agent": "claude", "teams": list(self.teams.values())}
-        (copy / "values.yaml").write_text(yaml.safe_dump(roster))
+        roster = {"name": "company", "agent": "claude", "teams": list(self.teams.values())}
+        (pipeline.folder / "roster.yaml").write_text(yaml.safe_dump(roster))
         return pipeline.run(command, timeout=300)
 
     def approve(self, denial, *reviewers):
@@ -169,8 +166,8 @@ def company(tmp_path_factory):
         # This agent is not in the roster. With it, the namespace `agents` exists already.
         alice = company.shell("alice")
         succeed(alice.run("kubectl countersign add agent kiro -n platform-dev --yes"))
-        succeed(company.sync(f"{AGENTS} --take-ownership"))
-        succeed(company.sync(REVIEWERS))
+        succeed(company.sync(CHECK))
+        succeed(company.sync())
         for team in TEAMS:
             flags = f"--selector team={team} --team {team} --required 1 --yes"
             succeed(alice.run(f"kubectl countersign protect {team} {flags}"))
@@ -204,22 +201,22 @@ def test_agent_works_for_its_sponsor_in_its_team_and_deletes_only_with_approval(
 
 def test_team_gets_a_namespace(company):
     company.teams["web"]["namespaces"].append(company.cluster.namespace(name="web-cache"))
-    succeed(company.sync(AGENTS))
+    succeed(company.sync())
     company.wait_for_access("ian", "web-cache", "yes")
 
 
-def test_mover_loses_the_old_namespaces_at_once_and_the_old_team_with_the_approval(company):
+def test_mover_leaves_the_old_team_at_once_and_joins_the_new_one_with_the_approval(company):
     company.wait_for_access("lea", "payments-api", "yes")
     company.teams["platform"]["people"].append(company.take_out("lea", "payments"))
 
-    succeed(company.sync(AGENTS))
+    denial = company.sync()
+    assert denial.code == AWAITS_APPROVAL
     company.wait_for_access("lea", "payments-api", "no")
-    company.wait_for_access("lea", "platform-api", "yes")
+    assert company.get_spec("lea")["teams"] == []
 
-    denial = company.sync(REVIEWERS)
-    assert company.get_spec("lea")["teams"] == ["payments"]
     company.approve(denial, "ben", "cem")
-    succeed(company.sync(REVIEWERS))
+    succeed(company.sync())
+    company.wait_for_access("lea", "platform-api", "yes")
     assert company.get_spec("lea")["teams"] == ["platform"]
 
 
@@ -233,17 +230,10 @@ def test_leaver_loses_all_access_while_a_joiner_waits(company):
     for permission in permissions:
         company.wait_for_permission("kim@example.com", permission, "yes")
     company.add("noor", "payments", reviews=True)
-    succeed(company.sync(AGENTS))
-    request = get_request(company.sync(REVIEWERS))
+    denial = company.sync()
 
     company.take_out("kim", "payments")
-    succeed(company.sync(AGENTS))
-    denial = company.sync(REVIEWERS)
-    assert get_request(denial) == request
-    assert company.list_keys("kim") == ["kim"], "Helm prunes nothing"
-
-    [remove] = get_commands("Remove a reviewer or a lost key")
-    succeed(company.shell("alice").run(remove.replace("bob", "kim"), answers=[("[y/N]", "y")]))
+    assert get_request(denial) in succeed(company.sync(JOB)).text
     cluster.api.wait_gone(path("reviewers", "kim"))
     cluster.api.wait_gone(path("serviceaccounts", "claude-kim", namespace="agents"))
     company.wait_for_access("kim", "payments-api", "no")
@@ -251,83 +241,40 @@ def test_leaver_loses_all_access_while_a_joiner_waits(company):
         company.wait_for_permission("kim@example.com", permission, "no")
 
     company.approve(denial, "ida", "jon")
-    succeed(company.sync(REVIEWERS))
+    succeed(company.sync())
     reviewers = {each["metadata"]["name"] for each in cluster.api.list(path("reviewers"))}
     assert reviewers & {"kim", "noor"} == {"noor"}
 
 
-def add_key_by_hand(company, name, colleague, command):
-    """Adds the key that the pipeline is waiting to add. Alice is of another team."""
-    alice = company.shell("alice")
-    [key] = company.find(name, company.get_spec(name)["teams"][0])["keys"]
+def test_team_of_two_gets_a_lost_key_replaced_by_hand(company):
+    key = company.new_key("raj-new")
+    company.find("raj", "search")["keys"] = [key]
+    denial = company.sync()
+    assert company.list_keys("raj") == []
+    assert "environment search" in denial.text, "Quinn's agent has no reviewer left"
+    request = get_request(denial)
+    company.cluster.approve(request, "quinn", "ben")
+    assert get_request(company.sync()) == request, "the team has only one approval"
+
+    alice = company.shell("alice")  # She is of another team.
     (alice.folder / "new.pub").write_text(key)
-    command = command.replace("bob", name)
-    company.approve(alice.run(command, answers=[("[y/N]", "y")]), colleague)
-    succeed(alice.run(command, answers=[("[y/N]", "y")]))
-    # From now on, this reviewer signs with the new key.
-    for suffix in ("", ".pub"):
-        keys = company.cluster.paths.ssh
-        shutil.copyfile(keys / f"{name}-new{suffix}", keys / f"{name}{suffix}")
+    add = get_commands("Add a reviewer")[1].replace("bob", "raj")
+    company.approve(alice.run(add, answers=[("[y/N]", "y")]), "quinn")
+    succeed(alice.run(add, answers=[("[y/N]", "y")]))
+    succeed(company.sync())
+    assert company.list_keys("raj") == ["raj-new"]
 
 
-@pytest.mark.parametrize(
-    ("team", "name", "colleague", "upgrade"),
-    [("search", "raj", "quinn", REVIEWERS), ("data", "zoe", "yan", SERVER_SIDE)],
-    ids=["client-side", "server-side"],
-)
-def test_team_of_two_gets_a_lost_key_replaced_by_hand(company, team, name, colleague, upgrade):
-    succeed(company.sync(upgrade))
-    person = company.find(name, team)
-    person["keys"] = []
-    succeed(company.sync(upgrade))
-    assert company.list_keys(name) == []
-
-    person["keys"] = [company.new_key(f"{name}-new")]
-    request = get_request(company.sync(upgrade))
-    company.cluster.approve(request, colleague, "ben")
-    assert get_request(company.sync(upgrade)) == request, "the team has only one approval"
-
-    _, add, _ = get_commands("Somebody joins")
-    add_key_by_hand(company, name, colleague, add)
-    succeed(company.sync(upgrade))
-    assert company.list_keys(name) == [f"{name}-new"]
-
-
-@pytest.mark.parametrize(
-    ("team", "name", "colleague", "upgrade"),
-    [("web", "hugo", "gia", REVIEWERS), ("web", "gia", "hugo", SERVER_SIDE)],
-    ids=["client-side", "server-side"],
-)
-def test_commit_that_replaces_a_key_waits_until_it_is_made_by_hand(
-    company, team, name, colleague, upgrade
-):
-    succeed(company.sync(upgrade))
-    person = company.find(name, team)
-    person["keys"] = [company.new_key(f"{name}-new")]
-    get_request(company.sync(upgrade))
-    assert company.list_keys(name) == [name], "the lost key stays"
-
-    *_, replace = get_commands("Somebody joins")
-    add_key_by_hand(company, name, colleague, replace)
-    succeed(company.sync(upgrade))
-    assert company.list_keys(name) == [f"{name}-new"]
-
-
-def test_only_client_side_apply_removes_a_key_that_was_added_by_hand(company):
-    alice = company.shell("alice")
-    person = company.find("cem", "platform")
-    [first] = person["keys"]
-    spare = company.new_key("spare")
-    add = f"kubectl countersign add reviewer cem --keys '{spare}' --yes"
-    company.approve(alice.run(add), "ben")
-    succeed(alice.run(add))
-
-    for upgrade, left in ((SERVER_SIDE, ["cem", "spare"]), (REVIEWERS, ["cem"])):
-        person["keys"] = [first, spare]
-        succeed(company.sync(upgrade))
-        person["keys"] = [first]
-        succeed(company.sync(upgrade))
-        assert company.list_keys("cem") == left
+def test_key_goes_while_the_webhook_is_down(company):
+    company.find("zoe", "data")["keys"] = []
+    company.add("kay", "data", reviews=True)
+    company.cluster.stop_webhook()
+    try:
+        assert company.sync(JOB).code == 1
+    finally:
+        company.cluster.start_webhook()
+    assert company.list_keys("zoe") == []
+    company.take_out("kay", "data")
 
 
 def test_steps_by_hand(company):
@@ -343,7 +290,7 @@ def test_steps_by_hand(company):
     def edit(script):
         return alice.run(f"KUBE_EDITOR=\"sed -i '{script}'\" kubectl edit reviewer bob")
 
-    join, *_ = get_commands("Somebody joins")
+    join, *_ = get_commands("Add a reviewer")
     company.approve(run(join), "ben")
     succeed(run(join))
     succeed(run("kubectl countersign add agent claude-bob --sponsor bob -n payments-api"))
@@ -351,7 +298,8 @@ def test_steps_by_hand(company):
     company.approve(edit("s/- payments-sre/- platform/"), "ben")
     succeed(edit("s/- payments-sre/- platform/"))
     assert company.get_spec("bob")["teams"] == ["platform"]
-    for command in get_commands("Somebody moves") + get_commands("A team gets a namespace"):
+    remove, add = get_commands("Somebody moves")
+    for command in (remove, add, f"{add}-jobs"):
         succeed(run(command))
     for namespace, answer in (("payments-api", "no"), ("search", "yes"), ("search-jobs", "yes")):
         company.wait_for_access("bob", namespace, answer)
@@ -364,25 +312,3 @@ def test_steps_by_hand(company):
     succeed(run("kubectl countersign remove agent claude-bob"))
     company.wait_for_permission("bob@example.com", "create approvals.kube-countersign.dev", "no")
     company.wait_for_access("bob", "search", "no")
-
-
-def test_uninstalling_the_agents_deletes_no_namespace_reviewer_or_other_agent(company):
-    api = company.cluster.api
-
-    def list_survivors():
-        objects = [*api.list(path("namespaces")), *api.list(path("reviewers"))]
-        objects.append(api.get(path("serviceaccounts", "kiro", namespace="agents")))
-        return {
-            (each["metadata"]["name"], each["metadata"]["uid"])
-            for each in objects
-            if "deletionTimestamp" not in each["metadata"]
-        }
-
-    before = list_survivors()
-    succeed(company.sync("helm uninstall roster-agents --namespace countersign"))
-    company.wait_for_access("sue", "search-dev", "no")
-    assert list_survivors() == before
-
-    succeed(company.sync(AGENTS))
-    company.wait_for_access("sue", "search-dev", "yes")
-    company.wait_for_agents()

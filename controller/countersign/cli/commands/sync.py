@@ -68,17 +68,18 @@ def sync_command(arguments: Sequence[str]) -> int:
         if not options.yes:
             require_confirmation(terminal, f"Apply this to {get_context_name(cluster)}?", "--yes")
         status = _run_steps(cluster, plan.steps)
-        if status == 0 and _fetch_plan(cluster, roster).steps:
-            raise CountersignError("The cluster has changed meanwhile. Run the command again.")
     if plan.errors:
         raise CountersignError("\n".join(plan.errors))
     if status == EXIT_AWAITS_APPROVAL:
         terminal.print_line(
             f"Only approvals are missing. Ask reviewers to run `{get_program_name()} approve NAME`, and then repeat this command."
         )
-    elif status == 0 and not (options.dry_run and plan.steps):
-        terminal.print_line(Success("The cluster matches the roster."))
-    return status
+    if status or (options.dry_run and plan.steps):
+        return status
+    if plan.steps and _fetch_plan(cluster, roster).steps:
+        raise CountersignError("The cluster has changed meanwhile. Run the command again.")
+    terminal.print_line(Success("The cluster matches the roster."))
+    return 0
 
 
 def _fetch_plan(cluster: KubectlClient, roster: Roster) -> Plan:

@@ -83,7 +83,7 @@ def _keep_needed_teams(plan: Plan, live: Sequence[JsonObject], now: datetime) ->
             needed |= before - after
             plan.errors.append(
                 f"The teams of {', '.join(sorted(before - after))} stay as they are, or too few reviewers would be left in the environment {name}. "
-                f"It accepts the teams {', '.join(environment.approvals.teams)}. Check their spelling in the roster, or add successors first."
+                f"It accepts the teams {', '.join(environment.approvals.teams)}. Check their spelling in the roster, or repeat this command once successors have joined."
             )
     staying = {step.person for step in moves if get_name(step.target) in needed}
     for step in list(plan.steps):

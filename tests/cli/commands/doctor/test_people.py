@@ -15,6 +15,7 @@ from tests.cli.commands._team import (
     check,
     get_spec,
 )
+from tests.support.fake_kubectl import FakeKubectl
 
 ALICE = "alice@example.com"
 BOB = "bob@example.com"
@@ -35,6 +36,12 @@ def test_doctor_fails_if_an_agent_cannot_reach_its_quorum(spec, shortfall):
     line = f"agent kiro in environment default. Reviewers needed: {shortfall}"
     expected = [(FindingState.FAILED, (line,))] if shortfall else []
     assert [(each.state, each.details) for each in check(cluster)] == expected
+
+
+@pytest.mark.parametrize(("registration", "fails"), [("Closed", True), ("Open", False)])
+def test_doctor_fails_if_registration_is_closed_and_nobody_can_approve(registration, fails):
+    cluster = FakeKubectl(build_environment("default", registration=registration))
+    assert [each.state for each in check(cluster)] == ([FindingState.FAILED] if fails else [])
 
 
 def test_doctor_only_warns_while_registration_is_open():
