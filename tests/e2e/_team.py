@@ -8,13 +8,17 @@ from tests.controlplane.chart import CHART
 from tests.e2e import _life
 
 
-def install_without_a_team(cluster, folder):
+def remove_team(cluster):
     """Removes the harness's agents, and its reviewers' permissions. Alice stays an administrator."""
     cluster.kubectl("admin", "delete", "namespace", people.AGENTS).check_returncode()
     for binding in cluster.api.list(path("clusterrolebindings")):
         name = binding["metadata"]["name"]
         if name.startswith("harness:") and binding["roleRef"]["name"] != people.ADMIN_ROLE:
             cluster.remove(path("clusterrolebindings", name))
+
+
+def install_without_a_team(cluster, folder):
+    remove_team(cluster)
     values = _life.get_chart_values(cluster)
     file = folder / "values.json"
     file.write_text(json.dumps(values))
