@@ -3,7 +3,7 @@ something new is in force, what everybody else pays, and how long a restore take
 
 `python -m tests.bench PART...` runs single parts. Without names it runs all but `large-cluster`,
 `tamper`, `history`, `history-capacity`, `history-memory`, `volumes`, `deletions`, `stored-log`,
-`write-access`, `approvals-memory`, `accident` and `accident-memory`.
+`write-access`, `sync`, `approvals-memory`, `accident` and `accident-memory`.
 It fails only on a wrong answer, or on a ratio to a baseline from the same run. The last three parts
 also fail above the chart's memory limit.
 Copy the figures into the tables of docs/reference/performance.md and tests/README.md.
@@ -37,6 +37,7 @@ from tests.bench import (
     memory,
     refusals,
     restore,
+    roster,
     stored_log,
     tamper,
     volumes,
@@ -62,6 +63,7 @@ _BY_NAME = (
     "approvals-memory",
     "accident",
     "accident-memory",
+    "sync",
 )
 
 
@@ -122,6 +124,7 @@ def main(names: Sequence[str]) -> int:
         "list": listing.main,
         "restore": restore.main,
         "large-cluster": large.cluster_main,
+        "sync": roster.main,
         "tamper": tamper.main,
         "history": history.main,
         "history-capacity": history_capacity.capacity_main,

@@ -93,11 +93,11 @@ def _measure_growth(cluster: Cluster, alice: ShellUser, shape: _Shape) -> bool:
     seconds = []
     for numbers in (range(_SMALL), range(_SMALL, _LARGE)):
         put_into_etcd(shape.build(numbers))
-        at_start = _count_reads(cluster)
+        at_start = count_reads(cluster)
         floor = measure_command(alice, *_FLOOR)
-        after_floor = _count_reads(cluster)
+        after_floor = count_reads(cluster)
         ours = _measure_plugin(alice, shape.command, shape.count_rows(numbers.stop))
-        reads = _count_reads(cluster) - after_floor
+        reads = count_reads(cluster) - after_floor
         print(
             f"  {numbers.stop} entries: CPU {ours.cpu_seconds:.2f} s, {reads} requests, {ours.megabytes:.0f} MiB;"
             f" floor {floor.cpu_seconds:.2f} s, {after_floor - at_start} requests",
@@ -114,6 +114,6 @@ def _measure_plugin(alice: ShellUser, command: str, rows: int) -> MeasuredComman
     return run
 
 
-def _count_reads(cluster: Cluster) -> int:
+def count_reads(cluster: Cluster) -> int:
     metrics = cluster.api.request("GET", "/metrics").message
     return round(sum(map(float, _READS.findall(metrics))))

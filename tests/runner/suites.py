@@ -62,7 +62,7 @@ SCHEDULED = {
     "planted-faults": Suite("planted-faults"),
     "e2e-1.34": Suite(f"flux crds e2e {_ON_1_34}"),
     "bench-long": Suite(
-        f"bench BENCH='large-cluster tamper history history-capacity history-memory volumes deletions stored-log approvals-memory accident accident-memory' {_ON_1_36}"
+        f"bench BENCH='large-cluster tamper history history-capacity history-memory volumes deletions stored-log sync approvals-memory accident accident-memory' {_ON_1_36}"
     ),
 }
 SUITES = GATE | SCHEDULED
