@@ -55,7 +55,7 @@ MISTAKES = {
     "team twice": (edit("name: search", "name: shop"), 8, "shop is listed twice"),
     "empty namespace": (edit("[shop]", '[""]'), 5, "'' is not a valid name"),
     "capital letter": (edit("name: ben", "name: Ben"), 10, "'Ben' is not a valid name"),
-    "long name": (edit("company", "c" * 64), 1, "at most 63 characters"),
+    "long name": (edit("company", "c" * 64), 1, "at most 63 lowercase"),
     "namesakes": (edit("name: ben", "name: ann"), 10, "also has the name ann"),
     "shared username": (edit("[ben@", "[Ann@"), 10, "also has the username ann@example.com"),
     "shared key": (edit(BEN, ANN), 10, "also has the key ssh-ed25519"),

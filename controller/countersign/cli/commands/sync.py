@@ -41,17 +41,17 @@ from countersign.rbac.objects import COLLECTIONS
 EXIT_AWAITS_APPROVAL: Final = 75
 _EXAMPLES: Final = """\
   {program} sync roster.yaml                    show the plan, ask, and apply it
-  {program} sync roster.yaml --dry-run=client   check a pull request, and change nothing"""
+  {program} sync roster.yaml --dry-run=client   check a pull request"""
 
 
 def sync_command(arguments: Sequence[str]) -> int:
     parser = build_command_parser(
         "sync",
-        "Make the agents and reviewers match a roster. It first takes away what the roster lacks, and then adds. "
-        f"It exits with 0 when the cluster matches, and with {EXIT_AWAITS_APPROVAL} if only approvals are missing.",
+        "Make the agents and reviewers match a roster. It first takes away, and then adds. "
+        f"It exits with {EXIT_AWAITS_APPROVAL} if only approvals are missing.",
         _EXAMPLES,
     )
-    parser.add_argument("file", metavar="FILE", help="the roster: teams, and their people")
+    parser.add_argument("file", metavar="FILE", help="the roster")
     parser.add_argument(
         "-y", "--yes", action="store_true", help="apply the plan without asking for confirmation"
     )
@@ -141,7 +141,7 @@ def _run_steps(cluster: Kubectl, steps: Sequence[Step]) -> int:
 
 def _try_step(cluster: KubectlClient, terminal: Terminal, step: Step) -> str:
     """Returns the error, or "" if the step has succeeded."""
-    terminal.set_progress(step.description or f"Waiting for {format_object(step.target)}")
+    terminal.set_progress(f"Applying the plan: {format_object(step.target)}")
     try:
         if step.verb == "wait":
             wait_until_enforced(cluster, step.target)

@@ -12,7 +12,7 @@ from typing import Final, NamedTuple
 import yaml
 
 from countersign.api.usernames import casefold_username
-from countersign.api.v1alpha1.base import DNS_LABEL, DNS_SUBDOMAIN, PATTERN_HINTS, WORD
+from countersign.api.v1alpha1.base import DNS_SUBDOMAIN, WORD
 from countersign.api.v1alpha1.reviewer import parse_reviewer
 from countersign.cli.commands.add import build_reviewer_manifest
 from countersign.cli.registering.public_keys import (
@@ -85,14 +85,13 @@ def _read_root(root: yaml.Node) -> Roster:
         teams[team.name] = team
     if not owners:
         raise _MistakeError(fields["teams"], "The roster is empty. List teams and their people.")
-    name = _read_name(fields["name"], DNS_SUBDOMAIN)
-    return Roster(name, _read_name(fields["agent"], DNS_SUBDOMAIN), list(teams.values()))
+    return Roster(_read_name(fields["name"]), _read_name(fields["agent"]), list(teams.values()))
 
 
 def _read_team(node: yaml.Node, owners: dict[str, Person]) -> Team:
     """`owners` collects who has each name, username and key, so that no two people share one."""
     fields = _read_fields(node, required=("name", "people"), optional=("namespaces",))
-    namespaces = [_read_name(entry, DNS_LABEL) for entry in _read_list(fields.get("namespaces"))]
+    namespaces = [_read_name(entry) for entry in _read_list(fields.get("namespaces"))]
     people = {}
     for entry in _read_list(fields["people"]):
         person = _read_person(entry)
@@ -111,7 +110,7 @@ def _read_team(node: yaml.Node, owners: dict[str, Person]) -> Team:
 
 def _read_person(node: yaml.Node) -> Person:
     fields = _read_fields(node, required=("name", "usernames"), optional=KEY_FIELDS)
-    name = _read_name(fields["name"], DNS_SUBDOMAIN)
+    name = _read_name(fields["name"])
     usernames = list(dict.fromkeys(map(_read_text, _read_list(fields["usernames"]))))
     if "\N{REPLACEMENT CHARACTER}" in "".join(usernames):
         raise _MistakeError(node, "A username is in another encoding. Save the file as UTF-8.")
@@ -181,9 +180,11 @@ def _read_text(node: yaml.Node) -> str:
     return str(node.value)
 
 
-def _read_name(node: yaml.Node, pattern: str) -> str:
+def _read_name(node: yaml.Node, pattern: str = DNS_SUBDOMAIN) -> str:
     name = _read_text(node)
     if len(name) > _MAX_NAME_LENGTH or not re.fullmatch(pattern, name):
-        hint = f"{PATTERN_HINTS[pattern]}, in at most {_MAX_NAME_LENGTH} characters"
-        raise _MistakeError(node, f"{name!a} is not a valid name: {hint}.")
+        raise _MistakeError(
+            node,
+            f"{name!a} is not a valid name. Use at most {_MAX_NAME_LENGTH} lowercase letters and digits, with '-' and '.' only between them.",
+        )
     return name
