@@ -77,7 +77,7 @@ class Company:
             if verb == "create" and key in self.objects:
                 error = "it already exists"
             if error:
-                raise KubectlError(error)
+                raise KubectlError(error, error)
             self.writes.append((verb, *key))
             if verb == "create":
                 self.put(body)
@@ -239,11 +239,19 @@ def test_reviewer_keeps_the_name_that_add_has_chosen(company):
     assert not company.find("ann")
 
 
-@pytest.mark.parametrize("key", [ANN, ANNS_AGENT])
-def test_namesake_is_reported_and_left_alone(company, key):
+def test_leavers_namesake_stays(company):
+    spec = {"usernames": ["lee@elsewhere.example.com"], "keys": [HAND_MADE_KEY]}
+    company.put(company.objects[ANN] | {"metadata": {"name": "lee"}, "spec": spec})
+    del company.shop["lee"]
+    company.sync()
+    assert company.find("lee") == {("reviewers", "", "lee")}
+
+
+@pytest.mark.parametrize(("key", "owner"), [(ANN, "other"), (ANN, "ann"), (ANNS_AGENT, "other")])
+def test_namesake_is_reported_and_left_alone(company, key, owner):
     for head in (ANN, ANNS_AGENT):
         del company.objects[head]["metadata"]["labels"]
-    company.get_spec(key)["usernames" if key == ANN else "sponsors"] = ["other@example.com"]
+    company.get_spec(key)["usernames" if key == ANN else "sponsors"] = [owner]
     company.shop["ann"]["keys"].pop()
     assert "ann belongs to other usernames" in company.sync(1)
     assert company.writes == []
@@ -285,6 +293,32 @@ def test_joiner_gets_no_permission_too_early_and_a_revert_leaves_nothing(
     del company.shop["nia"]
     company.sync()
     assert company.objects == before
+
+
+def test_replaced_username_loses_its_permissions_while_both_changes_wait(company):
+    company.shop["ann"]["usernames"] = ["oidc:ann"]
+    company.deny = lambda _verb, key, _body: PENDING if key in (ANN, ANNS_AGENT) else ""
+    assert company.sync(75).count("WAITING") == 2
+    assert company.find("ann@example.com") == {ANN, ANNS_AGENT}
+    assert not company.find("oidc:ann")
+
+
+def test_addition_is_requested_while_the_removal_of_a_sponsor_waits(company):
+    company.get_spec(ANNS_AGENT)["sponsors"].append("eve@example.com")
+    company.shop["ann"] = build_person("ann", "laptop", "desk", "new")
+    company.deny = lambda *_: PENDING
+    assert "Reviewer ann: WAITING" in company.sync(75)
+
+
+def test_object_that_somebody_else_has_just_deleted_is_no_error(company):
+    del company.shop["lee"]
+
+    def delete_first(_verb, key, _body):
+        del company.objects[key]
+        return "Error from server (NotFound): it is gone"
+
+    company.deny = delete_first
+    assert "The cluster matches" in company.sync()
 
 
 def test_agent_stays_registered_while_it_has_a_permission(company):

@@ -77,13 +77,17 @@ class RosterObjects:
         agent = f"{self._roster.agent}-{person.name}"
         reviewers = self._list_reviewer_names(person)
         wanted = self._build_manifests(person, agent, reviewers[0])
-        aliases = [*reviewers, *person.usernames]
-        for document in (self._agents.get(agent), *map(self._reviewers.get, reviewers)):
-            if conflict := self._find_conflict(document, aliases):
-                agents = {agent} & {*self._select_labelled(self._agents)}
-                labelled = {*reviewers} & {*self._select_labelled(self._reviewers)}
-                return PersonObjects(person.name, wanted, self._take(agents, labelled), conflict)
-        return PersonObjects(person.name, wanted, self._take([agent], reviewers))
+        # An AgentIdentity may also list its sponsor by the name of their Reviewer.
+        conflict = self._find_conflict(self._agents.get(agent), [*person.usernames, *reviewers])
+        for name in reviewers:
+            conflict = conflict or self._find_conflict(self._reviewers.get(name), person.usernames)
+        agents = [agent]
+        if conflict:
+            agents = [name for name in self._select_labelled(self._agents) if name == agent]
+            reviewers = [
+                name for name in self._select_labelled(self._reviewers) if name in reviewers
+            ]
+        return PersonObjects(person.name, wanted, self._take(agents, reviewers), conflict)
 
     def _list_reviewer_names(self, person: Person) -> list[str]:
         """Returns the name of the person's Reviewer, and then any others that have their usernames.
