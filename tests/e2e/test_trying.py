@@ -99,7 +99,9 @@ def test_truncated_decision_log_is_detected_from_hashes_in_change_requests_or_th
     cluster.collect_logs()
     requests = cluster.kubectl("alice", "get", "changerequests", "-o", "json").stdout
     witnesses.write_text(
-        requests if source == "change requests" else cluster.paths.audit_log.read_text()
+        requests
+        if source == "change requests"
+        else cluster.paths.audit_log.read_text(errors="replace")
     )
     records = cluster.records()
     log.write_text("".join(f"{json.dumps(record)}\n" for record in records))
