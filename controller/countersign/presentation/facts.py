@@ -283,7 +283,7 @@ def describe_uninstallations(requests: Sequence[RequestView]) -> Fact:
 
 def describe_recent_changes(requests: Sequence[RequestView]) -> Fact:
     """Says how much each agent changed before it asked. Of similar requests, the first counts."""
-    lines: dict[tuple[str, str], Line] = {}
+    lines: dict[tuple[str, str], list[Line]] = {}
     for request in sorted(requests, key=lambda each: each.expires_at):
         count = request.review.recent_changes
         if not (count and request.created_at and request.is_pending):
@@ -292,9 +292,9 @@ def describe_recent_changes(requests: Sequence[RequestView]) -> Fact:
         namespace = request.target.affected_namespace
         since = render_time(request.created_at - RECENT_PERIOD)
         command = Code(f"kubectl countersign changes --by {agent} -n {namespace} --since {since}")
-        summary = f"{format_count(count, 'change')} by {agent} in {namespace} in the hour before: "
-        lines.setdefault((agent, namespace), (summary, command))
-    return Fact("Changed", list(lines.values()))
+        summary = f"{format_count(count, 'change')} by {agent} in {namespace} in the hour before:"
+        lines.setdefault((agent, namespace), [(summary,), (command,)])
+    return Fact("Changed", [line for pair in lines.values() for line in pair])
 
 
 def describe_stop_after_rejection(requests: Sequence[RequestView]) -> list[str]:

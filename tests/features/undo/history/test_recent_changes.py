@@ -24,11 +24,10 @@ def test_review_counts_this_agents_changes_of_the_last_hour(harness):
     harness.delete("old")
     request = review(harness, history=True)
     since = f"{request.created_at - HOUR:%Y-%m-%dT%H:%M:%SZ}"
-    assert describe_recent_changes([request, request]).sentence.startswith(
-        "Changed: 2 changes by kiro in payments in the hour before: "
-        f"kubectl countersign changes --by kiro -n payments --since {since}"
-    )
-    assert len(describe_recent_changes([request, request]).lines) == 1
+    assert describe_recent_changes([request, request]).lines == [
+        ("2 changes by kiro in payments in the hour before:",),
+        (f"kubectl countersign changes --by kiro -n payments --since {since}",),
+    ]
 
 
 @pytest.mark.parametrize("is_shared", [True, False])
