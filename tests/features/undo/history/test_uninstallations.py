@@ -334,13 +334,18 @@ def test_objects_that_helm_keeps_need_no_approval(harness, policy):
     assert release.uninstall() == "gone"
 
 
-def test_object_of_an_unreadable_kind_is_judged_by_its_place(harness):
+@pytest.mark.parametrize("is_listed", [True, False])
+def test_object_of_an_unreadable_kind_is_judged_by_its_place(harness, is_listed):
+    if is_listed:
+        listed = [{"group": "", "resource": "secrets"}]
+        harness.story.update_spec("protectedenvironments", "default", resources=listed)
     harness.story.add_namespace("edge")
     release = Release(harness).add("secrets", "key", namespace="edge")
     harness.api.failing["GET", build_api_path("secrets", "key", namespace="edge")] = ApiError(
         403, "forbidden"
     )
     assert release.uninstall() == "gone"
+    assert any(path.endswith("/secrets/key") for _, path in harness.api.calls) == is_listed
     harness.story.delete("edge")
     assert release.uninstall() == "whole"
 

@@ -17,16 +17,18 @@ from contextlib import suppress
 from dataclasses import dataclass, field, replace
 from typing import Final
 
+from countersign.api.built_in_groups import BUILT_IN_GROUPS
 from countersign.api.helm import Uninstallation, build_release_annotations, get_release_namespace
 from countersign.api.names import ANNOTATION_UNINSTALLATION, API_ROOT
 from countersign.api.protected_kinds import KINDS, get_affected_namespace
-from countersign.api.types import Target
+from countersign.api.types import GroupResource, Target
 from countersign.cache.owners import OwnerResolver
 from countersign.decision import denial, helm
 from countersign.decision.classify import Deletion, parse_deletion
 from countersign.decision.identify import Agent
 from countersign.decision.request import Operation, Request
 from countersign.decision.response import AdmissionAnswer, Reason
+from countersign.decision.snapshot import Snapshot
 from countersign.decision.stop import find_open_uninstallation
 from countersign.decision.verdict import DenyVerdict
 from countersign.features.undo.history.destruction import locate_object
@@ -251,15 +253,12 @@ class _ReleaseCheck:
 
     async def _find_denial_of_deletion(self, target: Target) -> AdmissionAnswer | None:
         """Asks what /validate and /history will ask when Helm deletes the object."""
+        if not _is_worth_reading(target.kind, self.update.dependencies.state.snapshot()):
+            return await self._find_denial_without_reading(target)
         try:
             live = await self.update.read_target(target)
         except ForbiddenKindError:
-            # We may not read most unprotected kinds, such as Secrets. So assume that the object
-            # exists, and that it has the same creator as the record.
-            annotations = build_release_annotations(self.mark.release)
-            metadata = {"uid": self.update.request.target_uid, "annotations": annotations}
-            assumed = self._build_deletion(target, {"metadata": metadata})
-            return await self._find_denial_if_unprotected(assumed)
+            return await self._find_denial_without_reading(target)
         if live is None:
             return None
         admission = self._build_deletion(target, live)
@@ -274,6 +273,13 @@ class _ReleaseCheck:
             if not answer.allowed:
                 return answer
         return await self._find_denial_if_unprotected(admission)
+
+    async def _find_denial_without_reading(self, target: Target) -> AdmissionAnswer | None:
+        """Assumes that the object exists, and that it has the same creator as the record."""
+        annotations = build_release_annotations(self.mark.release)
+        metadata = {"uid": self.update.request.target_uid, "annotations": annotations}
+        assumed = self._build_deletion(target, {"metadata": metadata})
+        return await self._find_denial_if_unprotected(assumed)
 
     async def _find_denial_if_unprotected(self, deletion: Admission) -> AdmissionAnswer | None:
         if without_access := await self.context.write_access.find_denial(deletion):
@@ -305,3 +311,13 @@ class _ReleaseCheck:
             await self.context.api.patch(f"{API_ROOT}/changerequests/{name}", patch)
         except ApiError as error:
             _log.warning("marking %s with its Helm release failed: %s", name, error)
+
+
+def _is_worth_reading(kind: GroupResource, snapshot: Snapshot) -> bool:
+    """False for the built-in kinds that nothing protects, such as Secrets, except ConfigMaps.
+
+    The webhook may read few of those, and an audit log would show each attempt as a violation.
+    """
+    if kind.group not in BUILT_IN_GROUPS or kind in KINDS or str(kind) == "configmaps":
+        return True
+    return any(kind in environment.resources for environment in snapshot.environments.values())
