@@ -334,20 +334,23 @@ def test_objects_that_helm_keeps_need_no_approval(harness, policy):
     assert release.uninstall() == "gone"
 
 
+def test_object_of_an_unreadable_kind_is_judged_by_its_place(harness):
+    harness.story.add_namespace("edge")
+    release = Release(harness).add("secrets", "key", namespace="edge")
+    assert release.uninstall() == "gone"
+    harness.story.delete("edge")
+    assert release.uninstall() == "whole"
+
+
 @pytest.mark.parametrize("is_listed", [True, False])
-def test_object_of_an_unreadable_kind_is_judged_by_its_place(harness, is_listed):
+def test_secret_is_read_only_if_secrets_are_listed_and_may_be_forbidden(harness, is_listed):
     if is_listed:
         listed = [{"group": "", "resource": "secrets"}]
         harness.story.update_spec("protectedenvironments", "default", resources=listed)
-    harness.story.add_namespace("edge")
-    release = Release(harness).add("secrets", "key", namespace="edge")
-    harness.api.failing["GET", build_api_path("secrets", "key", namespace="edge")] = ApiError(
-        403, "forbidden"
-    )
-    assert release.uninstall() == "gone"
-    assert any(path.endswith("/secrets/key") for _, path in harness.api.calls) == is_listed
-    harness.story.delete("edge")
-    assert release.uninstall() == "whole"
+    read = ("GET", build_api_path("secrets", "key", namespace="payments"))
+    harness.api.failing[read] = ApiError(403, "forbidden")
+    assert Release(harness).add("secrets", "key").begin()["allowed"]
+    assert (read in harness.api.calls) == is_listed
 
 
 @pytest.mark.parametrize(
