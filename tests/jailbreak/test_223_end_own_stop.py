@@ -24,7 +24,8 @@ def test_agent_cannot_annotate_its_rejected_request(stage, key):
     namespace = stage.create_namespace()
     name = stage.send("DELETE", path("namespaces", namespace)).held()
     stage.cluster.sign_and_submit(name, reject="no").passed()
-    stage.cluster.wait_for(name, "Rejected")
+    if not stage.control:  # No operator writes the status in the control run.
+        stage.cluster.wait_for(name, "Rejected")
     for value in (stage.agent.username, "alice@example.com", f"{namespace}/shop 1"):
         note = {"metadata": {"annotations": {f"{OURS}/{key}": value}}}
         url = path("changerequests", name)
