@@ -269,8 +269,8 @@ def _search_source(pattern: str) -> list[str]:
 
 def _list_decision_log_fields() -> list[str]:
     """Returns the fields that the webhook logs for an agent's denied, approved and allowed
-    deletion, for a signature over a list, for a human's deletion in a trial, and for the deletion
-    of a terminating object.
+    deletion, for a signature over a list, for a human's deletion in a trial, for the deletion
+    of a terminating object, and for the update of an environment.
     """
     story = WebhookScenario()
     story.add_namespace("shop")
@@ -279,7 +279,9 @@ def _list_decision_log_fields() -> list[str]:
     story.sign(requests[0])
     story.delete()
     story.add_environment("trial", protectFrom="People", mode="Audit")
-    story.delete(by=build_user_info("alice@example.com"))
+    alice = build_user_info("alice@example.com")
+    story.delete(by=alice)
+    story.write("protectedenvironments", "trial", lambda old: old["spec"].pop("mode"), by=alice)
     terminating = {"deletionTimestamp": "2026-11-22T21:00:00Z"}
     story.world.update("namespaces", "payments", lambda old: old["metadata"].update(terminating))
     story.delete()

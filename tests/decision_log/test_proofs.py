@@ -13,6 +13,7 @@ from pathlib import Path
 import pytest
 
 from countersign.__main__ import main
+from countersign.api.names import ANNOTATION_REASON
 from countersign.api.types import Change, Target
 from countersign.decision.passkeys import WebUiConfig
 from countersign.decision_log.proofs.writer import build_proof
@@ -139,6 +140,23 @@ def test_proof_is_left_out_rather_than_make_a_line_too_long(story):
     lengths = [len(line) for line in story.main.log.lines if '"proof"' in line]
     assert 15_000 < max(lengths) <= 16_000
     assert "proof" not in read_records(story.main)[-1]
+
+
+@pytest.mark.parametrize("count", [1, 100])
+def test_reason_and_comment_get_only_the_space_that_the_proof_leaves(story, count):
+    names = request_deletions(story, count)
+    longest = {ANNOTATION_REASON: "😀" * 500}  # Each of these takes twelve characters in the log.
+    story.world.update(
+        "changerequests", names[0], lambda old: old["metadata"].update(annotations=longest)
+    )
+    spec = sign_requests(story, names)[0]
+    plain, crowded = story.main, story.add_replica()
+    assert submit(story, spec, at=plain).allowed
+    assert submit(story, {**spec, "comment": "😀" * 1000}, at=crowded).allowed
+    [first, second] = (read_records(replica)[-1] for replica in (plain, crowded))
+    assert (first["proof"], "unsigned" in second) == (second["proof"], False)
+    assert ("unsigned" in first, "statement" in first["proof"]) == (count == 1, True)
+    assert max(map(len, [*plain.log.lines, *crowded.log.lines])) <= 16_000
 
 
 def test_two_replicas_log_and_store_a_list_of_100_long_names_once_each(story, tmp_path):

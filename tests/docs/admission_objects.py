@@ -136,7 +136,7 @@ _POLICIES = {
             "Stops agents from changing CRDs, deleting whole collections, and scaling to zero.",
         ),
         "agents-(credentials|data|escalation)": (
-            "[In three special cases](../reference/decision-rules.md#agent-rules)",
+            "[In special cases](../reference/decision-rules.md#agent-rules)",
             "Enforces the agent rules in place of the webhook.",
         ),
         "stand-in-…": (

@@ -83,7 +83,7 @@ def test_rows_are_the_objects_that_an_agent_has_removed(cluster, tmp_path):
         ("covered", agent, "CoveredByNamespace", ["bob"]),
         (shop, agent, "Approved", ["bob"]),
     ]
-    assert "8 deletions were allowed: 4 signed, 0 unproven, 4 without approval." in notes
+    assert "8 deletions of protected objects were allowed: 4 signed, 0 unproven, 4 without" in notes
     assert "Not listed: 1 deletion of an object that was already terminating." in notes
 
 

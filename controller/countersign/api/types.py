@@ -497,6 +497,8 @@ class ChangeRequest:
     """If the outcome is `Expired`: the reason that the status gives, since `expired_at`."""
     expired_at: datetime | None = None
     withdrawn_by: str = ""
+    reason: str = ""
+    """Why the requester says that it needs the change. The statement does not cover it."""
     uninstallation: Uninstallation | None = None
     """Set if an agent's `helm uninstall` needs this request. The statement does not cover it."""
     verified_rejection: str = ""

@@ -270,7 +270,12 @@ def parse_duration_argument(value: str) -> timedelta:
 
 
 def parse_since_argument(value: str) -> datetime:
-    """The argparse `type` for a flag such as --since 7d. Returns the time that long ago."""
+    """The argparse `type` for a flag such as --since 7d. Returns the time that long ago.
+
+    Capitals are accepted, except for M, which means months in many other tools.
+    """
+    if "M" not in value:
+        value = value.lower()
     return SystemClock().now() - parse_duration_argument(value)
 
 

@@ -45,11 +45,13 @@ class ConfigApprovalRequirement:
 
     Either the environment `default` is missing, or no rule covers this kind of change.
     """
+    weakens: bool = True
+    """Whether the change may remove protection, even if `weakenings` has no phrase for that."""
 
 
 type ConfigResource = AgentIdentity | Reviewer | ProtectedEnvironment
 
-_NO_APPROVAL_NEEDED = ConfigApprovalRequirement(ApplicableEnvironments((), ()))
+_NO_APPROVAL_NEEDED = ConfigApprovalRequirement(ApplicableEnvironments((), ()), weakens=False)
 _MAX_NAMES_LISTED: Final = 5  # The maximum number of items in one message
 
 

@@ -10,6 +10,7 @@ and splits it into entries, and `collector_formats.py` extracts the records from
 - `reader.py` formats the records for people, and `filters.py` selects among them.
 - `periods.py` finds out which times the log covers.
 - `verification.py` checks each record's hash, and that the chains are complete.
+- `fault_dates.py` finds out whether what is changed or missing concerns a period.
 - `proofs/` checks the reviewers' signatures, which the records of their Approvals carry.
 - `deletions.py` finds what agents deleted, and compares each object (`targets.py`) with the proofs.
 

@@ -22,8 +22,12 @@ class NoRecordError(CountersignError):
     """The input contains no decision record. The message says what the input looks like instead."""
 
 
-class EmptyLogError(NoRecordError):
-    """The input is empty, as a file is just after its rotation."""
+class OnlyOtherTextError(NoRecordError):
+    """Nothing suggests that the input has records in a format that we cannot read."""
+
+
+class EmptyLogError(OnlyOtherTextError):
+    """The input has no log lines, like a file just after its rotation, or a quiet day's export."""
 
 
 class MixedFormatsError(CountersignError):
@@ -101,6 +105,17 @@ _COLLECTOR_FIELDS: Final = frozenset(
 )
 """Fields that log collectors add to records. Our records never have fields with these names."""
 
+_EMPTY_EXPORT: Final = re.compile(
+    r"""
+      [^:\n]*,[^:\n]*                                     # only the header of a CSV file
+    | (?=[\[{]) (?!.*\n\{) (?:[^\[]*\[\s*\])+ [^\[]*  # one JSON value, whose lists are all empty
+    """,
+    re.VERBOSE | re.DOTALL,
+)
+
+_UNREADABLE_RECORD: Final = re.compile(r"\bprev\b|[\x00-\x08]")
+"""Finds a field that each record has, as in YAML, or binary data, as in a zip archive."""
+
 _MAX_DEPTH: Final = 12
 _SAMPLE_CHARS: Final = 1000
 
@@ -142,6 +157,7 @@ def extract_records(
     """
     start = ""
     any_record = False
+    may_hide_records = False
     has_gzip = False
     for entry in log_entries:
         if should_skip_line and _is_raw_webhook_log_line(entry) and should_skip_line(entry):
@@ -152,12 +168,12 @@ def extract_records(
         for found in extract_records_from_collector_entry(entry):
             any_record |= bool(found.members)
             yield found
+        if not any_record and _UNREADABLE_RECORD.search(entry):
+            may_hide_records = True
         if not any_record and len(start) < _SAMPLE_CHARS:
             start += entry[:_SAMPLE_CHARS]
-    if not any_record and not start.strip():
-        raise EmptyLogError("It is empty.")
     if not any_record:
-        raise NoRecordError(f"{_guess_input_format(start)}.")
+        raise _explain_lack_of_records(start, may_hide_records=may_hide_records)
     if has_gzip:
         raise MixedFormatsError(
             "Only a part of it is compressed. If you joined several files, pass each as an argument instead."
@@ -171,9 +187,15 @@ def _is_raw_webhook_log_line(log_entry: str) -> bool:
     ].startswith(_HASH_FIELD)
 
 
-def _guess_input_format(sample: str) -> str:
+def _explain_lack_of_records(sample: str, *, may_hide_records: bool) -> NoRecordError:
     kinds = (kind for pattern, kind in _FORMAT_HINTS if re.match(pattern, sample))
-    return next(kinds, f"It begins with {sample.strip()[:60]!r}")
+    text = sample.strip()
+    guess = next(kinds, f"It begins with {text[:60]!r}")
+    if may_hide_records:
+        return NoRecordError(f"{guess}.")
+    if not text or _EMPTY_EXPORT.fullmatch(text):
+        return EmptyLogError("It is empty.")
+    return OnlyOtherTextError(f"{guess}.")
 
 
 def extract_records_from_collector_entry(

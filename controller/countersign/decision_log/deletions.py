@@ -12,7 +12,8 @@ from typing import Final, NamedTuple
 
 from countersign.api.outcomes import ReviewerVerdict
 from countersign.api.protected_kinds import ENVIRONMENTS, IDENTITIES, NAMESPACES
-from countersign.api.types import Target
+from countersign.api.types import Cluster, Target
+from countersign.api.usernames import casefold_username
 from countersign.decision.response import Reason
 from countersign.decision_log.collector_formats import parse_timestamp
 from countersign.decision_log.filters import RecordFilter
@@ -42,6 +43,8 @@ class AllowedRequest(NamedTuple):
     """What an auditor needs of a record. A long log has too many to keep them whole."""
 
     time: str
+    cluster: Cluster | None
+    """None in a record of an older version."""
     user: str
     agents: tuple[str, ...]
     sponsors: tuple[str, ...]
@@ -65,12 +68,20 @@ class DeletionCollector:
         self._deletions: dict[Hashable, AllowedRequest] = {}
         self._repeated_deletions: set[Hashable] = set()
         self._protection_changes: list[AllowedRequest] = []
+        self._cluster_uids: set[str] = set()
+
+    @property
+    def has_several_clusters(self) -> bool:
+        return len(self._cluster_uids) > 1
 
     def add_record(self, record: JsonObject) -> None:
         if record.get("decision") != "Allow" or record.get("dryRun"):
             return
         request = _parse_request(record)
-        if (request.operation, request.target.kind) in _PROTECTION_CHANGES:
+        if request.cluster:
+            self._cluster_uids.add(request.cluster.uid)
+        is_protection_change = (request.operation, request.target.kind) in _PROTECTION_CHANGES
+        if is_protection_change and record.get("weakens") is not False:
             self._protection_changes.append(request)
         is_deletion = request.operation == "DELETE" and request.reason in _DELETION_REASONS
         if not (is_deletion and record.get("kind") == "Agent" and self._filter.matches(record)):
@@ -83,25 +94,29 @@ class DeletionCollector:
         elif known is None or request.moment > known.moment:
             self._deletions[key] = request
 
-    def list_deletions(self) -> list[AllowedRequest]:
+    def list_deletions(self, audit: VoteAudit) -> list[AllowedRequest]:
         """The latest record of each selected deletion by an agent, oldest first."""
-        return sorted(self._deletions.values(), key=lambda deletion: deletion.moment)
+        deletions = (_prefer_signed_text(deletion, audit) for deletion in self._deletions.values())
+        return sorted(deletions, key=lambda deletion: deletion.moment)
 
     def count_repeated_deletions(self) -> int:
         """The selected deletions that are not listed, because the object was already terminating."""
         return len(self._repeated_deletions)
 
     def list_protection_changes(self) -> list[AllowedRequest]:
-        """All removals and changes of agents and environments, oldest first.
+        """The removals and weakenings of agents and environments, oldest first.
 
-        The filters do not apply, since such a change can hide any later deletion.
+        Of the filters, only the period's end applies, since such a change can hide any later deletion.
         """
-        return sorted(self._protection_changes, key=lambda change: change.moment)
+        end = self._filter.period.end
+        changes = (change for change in self._protection_changes if change.moment < end)
+        return sorted(changes, key=lambda change: change.moment)
 
 
 def _parse_request(record: JsonObject) -> AllowedRequest:
     return AllowedRequest(
         time=get_string(record, "time"),
+        cluster=_parse_cluster(record),
         user=intern(get_string(record, "user")),
         agents=_parse_names(record, "agents"),
         sponsors=_parse_names(record, "sponsors"),
@@ -113,8 +128,35 @@ def _parse_request(record: JsonObject) -> AllowedRequest:
     )
 
 
+def _parse_cluster(record: JsonObject) -> Cluster | None:
+    if uid := get_string(record, "cluster", "uid"):
+        return Cluster(intern(get_string(record, "cluster", "name")), intern(uid))
+    return None
+
+
 def _parse_names(record: JsonObject, field: str) -> tuple[str, ...]:
     return tuple(intern(str(name)) for name in get_list(record, field))
+
+
+def _prefer_signed_text(deletion: AllowedRequest, audit: VoteAudit) -> AllowedRequest:
+    """Takes the cluster and the sponsors from what was signed, since a forger can change the record."""
+    statements = list(_find_covering_statements(deletion, audit).values())
+    if not statements:
+        return deletion
+    sponsors = dict.fromkeys(name for statement in statements for name in statement.sponsors)
+    return deletion._replace(cluster=statements[0].cluster, sponsors=tuple(sponsors))
+
+
+def _find_covering_statements(
+    deletion: AllowedRequest, audit: VoteAudit
+) -> dict[LoggedVote, SignedStatement]:
+    statements = {}
+    for reviewer in deletion.reviewers:
+        vote = LoggedVote(deletion.change_request, reviewer, ReviewerVerdict.APPROVE)
+        statement = audit.statements_by_vote.get(vote)
+        if statement is not None and _covers_deletion(statement, deletion):
+            statements[vote] = statement
+    return statements
 
 
 class Signatures(NamedTuple):
@@ -129,25 +171,25 @@ class Signatures(NamedTuple):
 
 
 def check_signatures(deletion: AllowedRequest, audit: VoteAudit) -> Signatures:
-    """Nobody counts as proven unless as many have signed as their statement requires."""
-    signatures = Signatures([], [])
+    """Nobody counts as proven unless as many have signed as their statement requires.
+
+    A sponsor never counts (invariant 3). `deletion` must come from `list_deletions`.
+    """
     if deletion.reason in UNAPPROVED_REASONS:
-        return signatures
+        return Signatures([], [])
+    sponsors = set(map(casefold_username, deletion.sponsors))
+    signed_by = []
     keys: set[str] = set()
     required = 0
-    for reviewer in deletion.reviewers:
-        vote = LoggedVote(deletion.change_request, reviewer, ReviewerVerdict.APPROVE)
-        statement = audit.statements_by_vote.get(vote)
-        if statement is not None and _covers_deletion(statement, deletion):
-            signatures.signed_by.append(reviewer)
+    for vote, statement in _find_covering_statements(deletion, audit).items():
+        if casefold_username(vote.reviewer) not in sponsors:
+            signed_by.append(vote.reviewer)
             keys.update(audit.keys_by_vote[vote])
             required = max(required, statement.required)
-        else:
-            signatures.unproven.append(reviewer)
     # A statement does not name its signer, so a forger could copy one proof under another name.
-    if min(len(set(signatures.signed_by)), len(keys)) < required:
+    if min(len(signed_by), len(keys)) < required:
         return Signatures([], list(deletion.reviewers))
-    return signatures
+    return Signatures(signed_by, [name for name in deletion.reviewers if name not in signed_by])
 
 
 def _covers_deletion(statement: SignedStatement, deletion: AllowedRequest) -> bool:

@@ -3,6 +3,7 @@
 `verify_log` in verification.py checks whether a log is complete.
 """
 
+import json
 from collections import defaultdict
 from collections.abc import Callable, Iterable, Iterator
 from datetime import datetime
@@ -21,6 +22,10 @@ from countersign.kube.document import (
 )
 
 _CHAIN_FIELDS: Final = frozenset({"time", "replica", "process", "seq", "prev", "hash"})
+_UNSIGNED_FIELDS: Final = {
+    "requesterReason": "unsigned reason",
+    "reviewerComment": "unsigned comment",
+}
 
 
 def read_records(
@@ -120,7 +125,17 @@ def format_record(record: JsonObject) -> str:
         reason = "Submitted"  # Kubernetes may not have stored this Approval.
         if "serviceAccount" in record:  # The web UI submits the votes that passkeys have signed.
             signed = f", for the reviewer {reviewers}"
-    return f"{time}  {get_string(record, 'decision'):<6}  {reason:<11}  {_format_requester(record)}: {_format_request(record)}{dry}{signed}"
+    return f"{time}  {get_string(record, 'decision'):<6}  {reason:<11}  {_format_requester(record)}: {_format_request(record)}{dry}{signed}{_format_details(record)}"
+
+
+def _format_details(record: JsonObject) -> str:
+    """The changed fields of an environment, or the reason and the comment that go with a vote."""
+    details = list(get_list(record, "changes"))
+    for field, label in _UNSIGNED_FIELDS.items():
+        if text := get_string(record, "unsigned", field):
+            # JSON escapes quotes, so that no part of the text appears outside them.
+            details.append(f"{label}: {json.dumps(text, ensure_ascii=False)}")
+    return "".join(f"; {detail}" for detail in details)
 
 
 def _format_event(record: JsonObject) -> str:

@@ -5,7 +5,7 @@ import json
 import re
 from collections.abc import Callable, Iterable, Iterator
 from dataclasses import dataclass, field
-from typing import Any, Final
+from typing import Any, Final, NamedTuple
 
 from countersign.decision_log.collector_formats import (
     ExtractedRecord,
@@ -32,6 +32,19 @@ _MAX_EXACT_INTEGER: Final = 2**53  # A float cannot represent all larger integer
 
 type RecordObserver = Callable[[JsonObject], None]
 """Is called with each record while a log is verified, since standard input can be read only once."""
+
+
+class RecordPlace(NamedTuple):
+    chain: str
+    """REPLICA/PROCESS"""
+    seq: int
+
+
+def locate_record(record: JsonObject) -> RecordPlace | None:
+    seq = _normalize_numbers(record.get("seq"))
+    if type(seq) is not int:
+        return None
+    return RecordPlace(f"{get_string(record, 'replica')}/{get_string(record, 'process')}", seq)
 
 
 @dataclass(slots=True)
@@ -86,6 +99,8 @@ class HashChain:
 class LogVerification:
     record_faults: dict[int, str] = field(default_factory=dict)
     """Errors in single records, by the position of the record in the log (1, 2, …)."""
+    fault_places: list[RecordPlace | None] = field(default_factory=list)
+    """Where each of those records belongs, or None if it does not say so."""
     position: int = 0
     """How many records were read, including identical copies."""
     repeated: int = 0
@@ -135,9 +150,9 @@ def verify_log(
     """
     result = earlier or LogVerification()
 
-    def add_error(message: str) -> None:
-        if message:
-            result.record_faults[result.position] = message
+    def add_error(message: str, place: RecordPlace | None) -> None:
+        result.record_faults[result.position] = message
+        result.fault_places.append(place)
 
     def collect(record: JsonObject) -> None:
         result.votes.add_record(record)
@@ -161,14 +176,17 @@ def verify_log(
                 return False
         result.position += 1
         process = f"{link['replica']}/{link['process']}"
-        add_error(_check_chain_link(result, process, int(link["seq"]), link["prev"], stated[:-2]))
+        seq = int(link["seq"])
+        if fault := _check_chain_link(result, process, seq, link["prev"], stated[:-2]):
+            add_error(fault, RecordPlace(process, seq))
         return True
 
     for found in extract_records(log_entries, verify_unmodified_line):
         result.position += 1
         result.added.update(found.added)
         collect(found.members)
-        add_error(_check_record(found, result))
+        if fault := _check_record(found, result):
+            add_error(fault, locate_record(found.members))
     return result
 
 

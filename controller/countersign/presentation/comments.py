@@ -1,6 +1,6 @@
 """The comments of the approvals that count.
 
-A signature does not cover its comment, so each one says that it is not signed.
+A signature does not cover its comment, and each one says so.
 """
 
 from collections.abc import Iterable
@@ -20,7 +20,7 @@ def quote_comment(approval: ApprovalView) -> Line:
     if not approval.comment:
         return ()
     text = approval.comment.replace('"', "'")
-    return (f'"{text}"', Muted(" (comment not signed)"))
+    return (f'"{text}"', Muted(" (the signature does not cover this comment)"))
 
 
 def list_comments(approvals: Iterable[ApprovalView]) -> list[Line]:

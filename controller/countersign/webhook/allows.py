@@ -60,6 +60,7 @@ async def answer_allow(
         if denied:
             return denied
     answer = build_allow(admission.request, facts.snapshot, verdict, evaluation.findings.warnings)
+    answer = add_log_fields(answer, evaluation.log_fields, {})
     if answer.reason is Reason.AUDIT:
         losses = _serialize_losses(get_losses(facts))
         answer = add_log_fields(answer, {"losses": losses}, {})

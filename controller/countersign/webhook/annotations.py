@@ -26,12 +26,13 @@ def annotate_answer(
     verdict: AllowVerdict | DenyVerdict,
     answer: AdmissionAnswer,
 ) -> AdmissionAnswer:
-    """Add who asked and who approved, for the decision log and the API server's audit log.
+    """Add who asked, who approved and where, for the decision log and the API server's audit log.
 
     An agent may also get a warning (`_build_agent_warning`).
     """
     who = snapshot.identify(request.user)
     fields = _build_log_fields(who, verdict)
+    fields["cluster"] = {"name": snapshot.cluster.name, "uid": snapshot.cluster.uid}
     return replace(
         answer,
         warnings=(*answer.warnings, *_build_agent_warning(who, answer, dry_run=request.dry_run)),

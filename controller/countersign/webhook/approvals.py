@@ -77,6 +77,10 @@ async def validate_approval(
     log_fields["reviewers"] = [vote.reviewer]
     if change_request is not None and not request.dry_run:
         log_fields["proof"] = build_proof(approval, change_request)
+        log_fields["unsigned"] = {
+            "requesterReason": change_request.reason,
+            "reviewerComment": approval.comment,
+        }
     return add_log_fields(answer, log_fields, {"reviewer": vote.reviewer})
 
 

@@ -4,7 +4,7 @@ It runs first on the cache, and again on each live read of step 3 (webhook/revie
 """
 
 from collections.abc import Callable, Iterable, Mapping
-from dataclasses import dataclass, replace
+from dataclasses import dataclass, field, replace
 from datetime import UTC, datetime, timedelta
 from typing import Final, Protocol
 
@@ -134,6 +134,8 @@ class Evaluation:
     """
     live_read: LiveReadResult | None = None
     """The live read that has confirmed the verdict. None until `decide_live` has run."""
+    log_fields: Mapping[str, object] = field(default_factory=dict)
+    """What the decision log says about the change, if it is allowed."""
 
     @property
     def is_allowed(self) -> bool:
@@ -253,14 +255,13 @@ class ChangeEvaluator:
         )
         verdict = decide_admission(facts)
 
-        # 4. Add what the requester should know.
+        # 4. Add what the requester and the decision log should know.
         if config is not None:
             findings = _add_config_warnings(request, config, verdict)
-        elif isinstance(verdict, DenyVerdict):
-            findings = _warn_if_update_deletes(request, change)
-        else:
-            findings = NO_FINDINGS
-        return Evaluation(facts, verdict, findings)
+            return Evaluation(facts, verdict, findings, log_fields=_describe_update(change, config))
+        if isinstance(verdict, DenyVerdict):
+            return Evaluation(facts, verdict, _warn_if_update_deletes(request, change))
+        return Evaluation(facts, verdict)
 
     def _evaluate_config_change(
         self,
@@ -351,6 +352,18 @@ def _add_config_warnings(
     )
     warnings = (*config.findings.warnings, *(f"countersign: {note}" for note in notes))
     return replace(config.findings, warnings=warnings)
+
+
+def _describe_update(change: ProtectedChange, config: _ConfigChange) -> dict[str, object]:
+    """The log's fields for an update of an environment or an agent."""
+    weakens = config.requirement.weakens
+    match config.old, config.new:
+        case ProtectedEnvironment(), ProtectedEnvironment():
+            return {"weakens": weakens, "changes": list(change.digests.lines)}
+        case AgentIdentity(), AgentIdentity():
+            return {"weakens": weakens}
+        case _:
+            return {}
 
 
 def _warn_if_update_deletes(request: Request, change: ProtectedChange) -> ValidationFindings:

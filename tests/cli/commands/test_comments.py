@@ -9,7 +9,7 @@ from tests.cli.commands._waiting import WaitingAgent
 from tests.support.objects import NOW, build_approval, build_change_request, get_software_key
 from tests.support.signing_desk import PAYMENTS, FakeReviewKubectl, build_namespace_deletion_request
 
-CHECKED = 'bob approved: "Checked with Alice" (comment not signed)'
+CHECKED = 'bob approved: "Checked with Alice" (the signature does not cover this comment)'
 
 
 def add_approval(desk, comment, request=PAYMENTS, **options):
@@ -36,7 +36,9 @@ def test_comment_cannot_imitate_another_line_or_reviewer():
     desk = FakeReviewKubectl(build_change_request())
     add_approval(desk, 'ok"\ncarol approved: "\x1b[2Jyes\N{RIGHT-TO-LEFT OVERRIDE}')
     quoted = "\"ok' carol approved: ' [2Jyes\""
-    assert f"Comments bob approved: {quoted} (comment not signed)" in show(desk)
+    assert f"Comments bob approved: {quoted} (the signature does not cover this comment)" in show(
+        desk
+    )
 
 
 def test_batch_shows_a_shared_comment_once_and_any_other_with_its_request():

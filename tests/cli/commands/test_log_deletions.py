@@ -94,9 +94,9 @@ def test_table_is_sorted_and_ends_with_the_total_and_the_verification(story, run
         "2026-11-22 20:30:00   sa:claude   deployment shop/web   unproven: bob",
         "2026-11-22 21:00:00   claude      deployment shop/web   none: own work",
         "",
-        "From 2026-11-22 20:00:00 UTC to 2026-11-22 21:00:00 UTC, 3 deletions were allowed: 1 signed, 1 unproven, 1 without approval.",
+        "From 2026-11-22 20:00:00 UTC to 2026-11-22 21:00:00 UTC, 3 deletions of protected objects were allowed: 1 signed, 1 unproven, 1 without approval.",
     ]
-    assert "ConfigMaps" in out
+    assert "ended protection" not in out
     assert "4 records of 1 process verified" in out
     assert f"bob: 1 signed with {vote['proof']['key']}" in out
 
@@ -209,6 +209,61 @@ def test_one_proof_under_two_names_is_no_quorum(run, signed_by_two):
     assert (row["signedBy"], row["unproven"]) == ([], ["bob", "carol"])
 
 
+@pytest.mark.parametrize(
+    "forgery",
+    [
+        {"sponsors": ["dave"]},
+        {"sponsors": []},
+        {"sponsors": ["bob"]},
+        {"cluster": {"name": "staging", "uid": "other"}},
+        {"cluster": None},
+    ],
+    ids=str,
+)
+def test_signed_row_has_the_sponsors_and_the_cluster_of_the_signed_text(story, run, forgery):
+    vote, deletion = approve_and_delete(story)
+    [row] = list_json_rows(run, [vote, {**deletion, **forgery}])
+    assert (row["signedBy"], row["sponsors"]) == (["bob"], ["alice"])
+    assert row["cluster"] == deletion["cluster"]
+
+
+@pytest.mark.parametrize("name", ["alice", "Alice"])
+@pytest.mark.parametrize("sponsors", [["alice"], ["dave"]], ids=str)
+def test_sponsor_of_the_signed_text_is_no_signer(story, run, name, sponsors):
+    vote, deletion = approve_and_delete(story)
+    forged = {"reviewers": [name], "sponsors": sponsors}
+    [row] = list_json_rows(run, [{**vote, **forged}, {**deletion, **forged}])
+    assert (row["signedBy"], row["unproven"]) == ([], [name])
+
+
+def test_sponsor_does_not_complete_a_quorum(run, signed_by_two):
+    bobs, carols, deletion = signed_by_two
+    records = [
+        bobs,
+        {**carols, "reviewers": ["alice"]},
+        {**deletion, "reviewers": ["bob", "alice"]},
+    ]
+    [row] = list_json_rows(run, records)
+    assert (row["signedBy"], row["unproven"]) == ([], ["bob", "alice"])
+
+
+def test_table_names_the_cluster_only_if_the_log_has_several(run):
+    old = with_target(OWN_WORK, uid="2")
+    prod = {**OWN_WORK, "cluster": {"name": "prod", "uid": "11111111-a"}}
+    rebuilt = build_config_change(
+        "DELETE", "agentidentities", cluster={"name": "prod", "uid": "22222222-a"}
+    )
+    assert "CLUSTER" not in run([old, prod])[1]
+    out = run([old, prod, rebuilt])[1]
+    assert out.splitlines()[:3] == [
+        "TIME                  CLUSTER              AGENT    DELETED               APPROVAL",
+        "2026-11-22 21:00:00   an unknown cluster   claude   deployment shop/web   none: own work",
+        "2026-11-22 21:00:00   prod (11111111)      claude   deployment shop/web   none: own work",
+    ]
+    assert "alice removed agentidentity kiro in prod (22222222)" in out
+    assert [row["cluster"] for row in list_json_rows(run, [old, prod])] == [None, prod["cluster"]]
+
+
 def test_each_reviewer_needs_a_proof(story, list_rows):
     vote, deletion = approve_and_delete(story)
     rows = list_rows([vote, {**deletion, "reviewers": ["bob", "carol"]}])
@@ -274,12 +329,12 @@ def test_filter_chooses_rows_and_hides_no_proof(story, run, flags):
     deletion["time"] = render_time_microseconds(now)
     others = [{**record, "time": long_ago} for record in (vote, OWN_WORK)]
     status, out, err = run([*others, deletion], f"-o json {flags}")
-    copied = ("time", "user", "agents", "sponsors", "target", "reason", "changeRequest")
+    copied = ("time", "cluster", "user", "agents", "sponsors", "target", "reason", "changeRequest")
     assert (status, json.loads(out)) == (
         0,
         {"signedBy": ["bob"], "unproven": [], **{field: deletion[field] for field in copied}},
     )
-    assert "1 deletion was allowed: 1 signed" in err
+    assert "1 deletion of a protected object was allowed: 1 signed" in err
 
 
 def test_unregistered_agent_is_found_by_its_username(run):
@@ -323,7 +378,14 @@ def test_changes_that_can_end_protection_are_listed_once_whatever_the_filter(run
     ]
 
 
-@pytest.mark.parametrize("field", [*OWN_WORK, "reviewers", "sponsors", "changeRequest"])
+def test_change_that_cannot_have_hidden_a_deletion_is_not_listed(run):
+    change = build_config_change("UPDATE", "protectedenvironments")
+    assert "ended protection" in run([{**change, "weakens": True}], "--until 2026-11-22")[1]
+    assert "ended protection" not in run([{**change, "weakens": False}])[1]
+    assert "ended protection" not in run([{**change, "weakens": True}], "--until 2026-11-21")[1]
+
+
+@pytest.mark.parametrize("field", [*OWN_WORK, "cluster", "reviewers", "sponsors", "changeRequest"])
 def test_odd_value_in_a_record_stops_nothing(run, field):
     other = with_target(OWN_WORK, name="other")
     for value in (None, 1, [[]], {"a": {}}, "\ud800"):

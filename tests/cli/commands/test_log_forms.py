@@ -360,6 +360,64 @@ def test_several_files_are_one_log(tmp_path, capsys):
     assert f"There is no decision record in {other}." in capsys.readouterr().err
 
 
+EMPTY_EXPORTS = {
+    "JSON list": b"[ ]\n",
+    "CSV": b'"@timestamp","k8s.pod.name","@message"\r\n',
+    "CSV in UTF-16": "timestamp,message\r\n".encode("utf-16"),
+    "CloudWatch": b'{\n  "events": [],\n  "nextToken": "f/3600"\n}\n',
+    "Loki": b'{"status":"success","data":{"resultType":"streams","result":[]}}',
+    "gzip": gzip.compress(b"[]"),
+}
+OTHER_LINES = {
+    "stderr": b"2026-12-21 21:00:00,123 INFO    countersign: listening\n",
+    "JSON lines": b'{"level":"info","tags":[]}\n{"level":"info","tags":[]}\n',
+    "CloudWatch": b'{"events":[{"message":"started"}],"searchedLogStreams":[]}',
+    "CSV": b"timestamp,message\n2026-12-21T21:00:00Z,started\n",
+}
+UNREADABLE_RECORDS = {
+    "YAML": b"x: y\n" * 1000 + b"jsonPayload:\n  prev: ab\n",
+    "a column for each field": b"decision,hash,prev\nAllow,ab,cd\n",
+    "zip": b"PK\x03\x04\x14\x00",
+}
+
+
+@pytest.fixture(params=["show", "verify", "deletions"])
+def read_beside_records(request, tmp_path, capsys):
+    """Returns the status and stderr of a command that gets this file before one with records."""
+
+    def read(content):
+        (tmp_path / "quiet").write_bytes(content)
+        (tmp_path / "log").write_text(join_lines(build_log_lines()))
+        status = log_command([request.param, f"{tmp_path}/quiet", f"{tmp_path}/log"])
+        return status, capsys.readouterr().err
+
+    return read
+
+
+@pytest.mark.parametrize("form", EMPTY_EXPORTS)
+def test_quiet_days_export_is_an_empty_file(form, read_beside_records):
+    assert read_beside_records(EMPTY_EXPORTS[form]) == (0, "")
+
+
+@pytest.mark.parametrize("form", OTHER_LINES)
+def test_file_of_other_lines_is_named_and_skipped(form, read_beside_records, tmp_path):
+    status, err = read_beside_records(OTHER_LINES[form])
+    assert (status, err.count("\n")) == (0, 1)
+    assert err.startswith(f"Skipped a file. There is no decision record in {tmp_path}/quiet.")
+
+
+@pytest.mark.parametrize("form", UNREADABLE_RECORDS)
+def test_file_that_may_hide_records_is_not_skipped(form, read_beside_records):
+    assert read_beside_records(UNREADABLE_RECORDS[form])[0] == 2
+
+
+def test_files_without_any_record_are_refused(tmp_path, capsys):
+    (tmp_path / "empty").write_bytes(EMPTY_EXPORTS["JSON list"])
+    (tmp_path / "stderr").write_bytes(OTHER_LINES["stderr"])
+    assert log_command(["deletions", f"{tmp_path}/empty", f"{tmp_path}/stderr"]) == 2
+    assert capsys.readouterr().err.startswith(f"There is no decision record in {tmp_path}/stderr.")
+
+
 def test_text_from_an_agent_cannot_make_a_log_unreadable(tmp_path):
     name = f"hash: {'a' * 64} \x1f\ufffd\x08{'語' * 100}"
     line, _ = ChainHead("webhook-a", "p1").append({**build_decision(1), "user": name})

@@ -18,7 +18,10 @@ TIMES_BY_PROCESS = {
 
 @pytest.fixture
 def run(tmp_path, capsys):
-    """Runs a subcommand on a log with a deletion at each of those times, newest first."""
+    """Runs a subcommand on a log with a deletion at each of those times, newest first.
+
+    The operator's records span them all.
+    """
     lines = []
     for process, times in TIMES_BY_PROCESS.items():
         head = ChainHead("webhook", process)
@@ -28,6 +31,10 @@ def run(tmp_path, capsys):
             record = {**allowed, "reason": "OwnWork", "time": f"{moment}:00Z", "target": target}
             line, head = head.append(record)
             lines.append(line)
+    operator = ChainHead("operator", "spans-all")
+    for moment in ("2026-09-01T00:00", "2027-02-01T00:00"):
+        line, operator = operator.append({"time": f"{moment}:00Z", "reason": "Counted"})
+        lines.append(line)
     (tmp_path / "log").write_text("\n".join(reversed(lines)))
 
     def run(command, *flags):
@@ -95,8 +102,8 @@ def test_period_is_in_utc_and_includes_its_start_and_its_last_date(
 def test_total_names_what_the_log_covers_and_its_long_pauses(run, flags, total, lists_november):
     lines = run("deletions", *flags.split())
     assert any(line.startswith(total) for line in lines), lines
-    pauses = [line.partition(". ")[0] for line in lines if "has nothing" in line]
-    november = "The log has nothing from 2026-11-01 12:00:00 UTC to 2026-12-01 12:00:00 UTC"
+    pauses = [line.partition(". ")[0] for line in lines if "has no decision" in line]
+    november = "The log has no decision from 2026-11-01 12:00:00 UTC to 2026-12-01 12:00:00 UTC"
     assert pauses == ([november] if lists_november else [])
 
 
@@ -112,6 +119,8 @@ def test_total_names_what_the_log_covers_and_its_long_pauses(run, flags, total, 
         ("--since 2026-10-01+02:00", "such as 24h"),
         ("--since 01.10.2026", "such as 24h"),
         ("--since=", "such as 24h"),
+        ("--since 3M", "such as 24h"),
+        ("--until 1d3M", "such as 24h"),
     ],
 )
 def test_unclear_or_empty_period_is_wrong_usage(run, capsys, flags, remedy):

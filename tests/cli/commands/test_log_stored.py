@@ -237,7 +237,7 @@ async def test_total_of_deletions_leaves_out_what_only_the_reserved_share_still_
     assert (status, "old-approved" in out, "old-own" in out) == (0, True, False)
     start, end = re.findall(r"complete since (.*), up to its last write at (.*)\.", out)[0]
     assert (
-        f"From {start} to {end}, 1 deletion was allowed: 0 signed, 0 unproven, 1 without approval.\n"
+        f"From {start} to {end}, 1 deletion of a protected object was allowed: 0 signed, 0 unproven, 1 without approval.\n"
         "Warning: the total leaves out 1 older row."
     ) in out
     recent = run("deletions --stored --since 1h")[1]

@@ -13,12 +13,14 @@ from countersign.api.dependents import parse_dependents, render_dependents
 from countersign.api.helm import parse_uninstallation
 from countersign.api.names import (
     ANNOTATION_DEPENDENTS,
+    ANNOTATION_REASON,
     ANNOTATION_REJECTION,
     ANNOTATION_REPLICAS,
     ANNOTATION_SPONSORS,
     ANNOTATION_UNINSTALLATION,
     ANNOTATION_WITHDRAWN,
     API_VERSION,
+    MAX_REQUEST_REASON,
     UNDONE,
 )
 from countersign.api.outcomes import Outcome, UsageState
@@ -560,6 +562,7 @@ def parse_change_request(obj: JsonObject) -> ChangeRequest:
         expiry_reason=expiry_reason,
         expired_at=expired_at,
         withdrawn_by=annotations.get(ANNOTATION_WITHDRAWN, ""),
+        reason=annotations.get(ANNOTATION_REASON, "")[:MAX_REQUEST_REASON],
         uninstallation=parse_uninstallation(annotations),
         verified_rejection=annotations.get(ANNOTATION_REJECTION, ""),
     )

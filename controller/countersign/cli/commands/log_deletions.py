@@ -6,7 +6,7 @@ from collections.abc import Iterator, Sequence
 from dataclasses import asdict
 from typing import Final
 
-from countersign.api.types import Target
+from countersign.api.types import Cluster, Target
 from countersign.cli.commands.log_filters import add_filter_arguments, parse_arguments_and_filter
 from countersign.cli.commands.log_input import (
     build_log_parser,
@@ -14,6 +14,7 @@ from countersign.cli.commands.log_input import (
     wants_stored_log,
 )
 from countersign.cli.commands.log_verify import (
+    CheckedLog,
     add_witness_arguments,
     check_log,
     print_verification,
@@ -29,6 +30,7 @@ from countersign.decision_log.deletions import (
     DeletionCollector,
     check_signatures,
 )
+from countersign.decision_log.fault_dates import FaultDates
 from countersign.decision_log.periods import Period, ProcessSpans
 from countersign.decision_log.proofs.audit import VoteAudit
 from countersign.decision_log.reader import format_record_time
@@ -42,7 +44,8 @@ _DESCRIPTION: Final = """\
 List each protected object that an agent was allowed to delete, and check who signed for that. \
 At a terminal, and without a file, it reads the log that the cluster has stored. Times are in UTC.
 
-The exit status is that of `log verify`. A deletion that is unproven, or had no approval, leaves it at 0."""
+The exit status is that of `log verify`, except that in files, an error outside the period does not count. \
+A deletion that is unproven, or had no approval, leaves it at 0."""
 
 _EXAMPLES: Final = """\
   {program} log deletions --stored                       all that the cluster remembers
@@ -57,23 +60,28 @@ def deletions_command(arguments: Sequence[str]) -> int:
     options.stored = wants_stored_log(options)
     collector = DeletionCollector(record_filter)
     spans = ProcessSpans()
+    chosen = record_filter.period
+    fault_dates = FaultDates(chosen)
 
     def observe(record: JsonObject) -> None:
         collector.add_record(record)
         spans.add_record(record)
+        fault_dates.add_record(record)
 
     try:
         log = check_log(options, observe)
     except CountersignError as error:
         return report_unusable_log(error, options)
+    if log.broken_chains and not fault_dates.may_have_fault_in_period(log.broken_chains):
+        state = f"No record within this period was found changed or missing. Outside it, the log has {format_count(len(log.errors), 'error')}. For details, run: {get_program_name()} log verify"
+        log = CheckedLog(log.votes, [state])
 
-    deletions = collector.list_deletions()
+    deletions = collector.list_deletions(log.votes)
     if options.output:
         _print_json(deletions, log.votes)
     elif deletions:
-        _print_table(deletions, log.votes)
+        _print_table(deletions, log.votes, names_clusters=collector.has_several_clusters)
 
-    chosen = record_filter.period
     if options.stored:
         total = _describe_stored_total(deletions, log.votes, log.complete_period, chosen)
     else:
@@ -104,6 +112,7 @@ def _print_json(deletions: Sequence[AllowedRequest], audit: VoteAudit) -> None:
         signatures = check_signatures(deletion, audit)
         row = {
             "time": deletion.time,
+            "cluster": asdict(deletion.cluster) if deletion.cluster else None,
             "user": deletion.user,
             "agents": deletion.agents,
             "sponsors": deletion.sponsors,
@@ -116,19 +125,30 @@ def _print_json(deletions: Sequence[AllowedRequest], audit: VoteAudit) -> None:
         terminal.print_line(render_canonical_json(row))
 
 
-def _print_table(deletions: Sequence[AllowedRequest], audit: VoteAudit) -> None:
-    rows = [
-        (
-            format_record_time(deletion.time),
-            _format_requester(deletion),
-            _format_target(deletion.target),
-            _describe_approval(deletion, audit),
-        )
-        for deletion in deletions
-    ]
+def _print_table(
+    deletions: Sequence[AllowedRequest], audit: VoteAudit, *, names_clusters: bool
+) -> None:
+    titles = ["TIME", "AGENT", "DELETED", "APPROVAL"]
+    if names_clusters:
+        titles.insert(1, "CLUSTER")
+    rows = []
+    for deletion in deletions:
+        cells = {
+            "TIME": format_record_time(deletion.time),
+            "CLUSTER": _format_cluster(deletion.cluster),
+            "AGENT": _format_requester(deletion),
+            "DELETED": _format_target(deletion.target),
+            "APPROVAL": _describe_approval(deletion, audit),
+        }
+        rows.append([cells[title] for title in titles])
     terminal = Terminal()
-    print_table(terminal, ("TIME", "AGENT", "DELETED", "APPROVAL"), rows)
+    print_table(terminal, titles, rows)
     terminal.print_line()
+
+
+def _format_cluster(cluster: Cluster | None) -> str:
+    """With the start of its UID, since two clusters can have one name."""
+    return f"{cluster.name} ({cluster.uid[:8]})" if cluster else "an unknown cluster"
 
 
 def _format_requester(deletion: AllowedRequest) -> str:
@@ -162,9 +182,9 @@ def _count_deletions(deletions: Sequence[AllowedRequest], audit: VoteAudit) -> s
     signed = sum(check_signatures(deletion, audit).are_complete for deletion in deletions)
     unapproved = sum(deletion.reason in UNAPPROVED_REASONS for deletion in deletions)
     unproven = len(deletions) - signed - unapproved
-    verb = "was" if len(deletions) == 1 else "were"
+    what = "a protected object was" if len(deletions) == 1 else "protected objects were"
     return (
-        f"{format_count(len(deletions), 'deletion')} {verb} allowed: "
+        f"{format_count(len(deletions), 'deletion')} of {what} allowed: "
         f"{signed} signed, {unproven} unproven, {unapproved} without approval"
     )
 
@@ -182,12 +202,12 @@ def _describe_file_total(
 ) -> Iterator[str]:
     covered = spans.find_whole_period()
     if covered is None:
-        yield "There is no total, because no record has a time that can be read."
+        yield "There is no total, because the log has no decision with a time that can be read. Pass the logs of the webhook's pods."
         return
     yield _describe_total(deletions, audit, covered, chosen)
     for pause in spans.list_pauses():
         if pause.find_overlap(chosen):
-            yield f"The log has nothing from {pause}. The cluster was quiet then, or a pod's log is missing."
+            yield f"The log has no decision from {pause}. The cluster was quiet then, or a pod's log is missing."
 
 
 def _describe_stored_total(
@@ -219,12 +239,14 @@ def _describe_omissions(collector: DeletionCollector) -> Iterator[str]:
             f"Not listed: {format_count(repeated, 'deletion')} of an object that was already terminating. "
             "Such a request can still change what is deleted with the object."
         )
-    yield f"This lists only protected kinds. Others, such as ConfigMaps, are recorded only if the history is on: {get_program_name()} changes"
     lines = []
     for change in collector.list_protection_changes():
         verb = "removed" if change.operation == "DELETE" else "changed"
         time = format_record_time(change.time)
-        lines.append(f"  {time}  {change.user} {verb} {_format_target(change.target)}")
+        line = f"  {time}  {change.user} {verb} {_format_target(change.target)}"
+        if collector.has_several_clusters:
+            line += f" in {_format_cluster(change.cluster)}"
+        lines.append(line)
     if lines:
         yield ""
         yield "Unprotected deletions, such as a former agent's, are not listed. These changes may have ended protection:"

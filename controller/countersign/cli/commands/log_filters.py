@@ -66,7 +66,7 @@ def _parse_time_argument(value: str, added_to_date: timedelta) -> datetime:
     """The time in UTC that a duration before now, a time or a date means."""
     try:
         if "-" not in value:
-            return parse_since_argument(value.lower())
+            return parse_since_argument(value)
         if "W" in value.upper():
             raise ValueError(value)  # noqa: TRY301  # ISO 8601's week would be read as its first day.
         time = parse_typed_time(value)

@@ -16,6 +16,7 @@ from countersign.decision_log.collector_formats import (
     EmptyLogError,
     MixedFormatsError,
     NoRecordError,
+    OnlyOtherTextError,
 )
 from countersign.decision_log.files import EndlessLineError, open_log_as_text, read_log_entries
 from countersign.kube.errors import CountersignError
@@ -51,16 +52,19 @@ def wants_stored_log(options: argparse.Namespace) -> bool:
 def read_logs(
     files: Sequence[str], process_entries: Callable[[Iterable[str]], object], *, quiet: bool = False
 ) -> None:
-    """Calls `read_log` for each file, or else for standard input. Some of the files may be empty."""
+    """Calls `read_log` for each file, or else for standard input. Only one needs to have records."""
     began = time.monotonic()
-    empty_count = 0
+    skipped = []
     for file in files or ["-"]:
         try:
             read_log(file, process_entries, quiet=quiet, began=began)
-        except EmptyLogError:
-            empty_count += 1
-            if empty_count >= len(files):
-                raise
+        except OnlyOtherTextError as error:
+            skipped.append(error)
+    not_empty = [error for error in skipped if not isinstance(error, EmptyLogError)]
+    if skipped and len(skipped) >= len(files):
+        raise (not_empty or skipped)[0]
+    for reason in not_empty:
+        Terminal(sys.stderr).print_line(f"Skipped a file. {reason}")
 
 
 def read_log[T](

@@ -71,6 +71,8 @@ class CheckedLog:
     """Sums up the `errors`, and says what to do."""
     complete_period: Period | None = None
     """Only an intact stored log knows in which period it is complete."""
+    broken_chains: LogVerification | None = None
+    """Set if the `errors` are faults in the chains of files, and no witness contradicts the files."""
 
 
 def verify_command(arguments: Sequence[str]) -> int:
@@ -192,14 +194,16 @@ def _check_log_file(
     result: LogVerification, witnesses: Sequence[Witness], *, is_complete_log: bool
 ) -> CheckedLog:
     votes = audit_votes(result.votes)
+    contradictions = list(
+        find_witnesses_contradicting_log(witnesses, result.chains, is_complete_log=is_complete_log)
+    )
     if errors := [fault for _, fault in sorted(result.faults.items())]:
         failure = f"Verification failed, because records were changed or are missing: {format_count(len(errors), 'error')} in {format_count(result.records, 'record')}. {_COMPARE_WITH_COPY}"
-        return CheckedLog(votes, errors=errors, failure=failure)
-    if errors := list(
-        find_witnesses_contradicting_log(witnesses, result.chains, is_complete_log=is_complete_log)
-    ):
-        failure = f"Verification failed: {len(errors)} of {len(witnesses)} witnesses (from --against) refer to a record that is not in the log. Check that you have the complete log of every replica. If only old records were rotated away, add --rotated."
-        return CheckedLog(votes, errors=errors, failure=failure)
+        broken_chains = None if contradictions else result
+        return CheckedLog(votes, errors=errors, failure=failure, broken_chains=broken_chains)
+    if contradictions:
+        failure = f"Verification failed: {len(contradictions)} of {len(witnesses)} witnesses (from --against) refer to a record that is not in the log. Check that you have the complete log of every replica. If only old records were rotated away, add --rotated."
+        return CheckedLog(votes, errors=contradictions, failure=failure)
     return CheckedLog(votes, list(_describe_intact_file(result, witnesses)))
 
 

@@ -40,7 +40,8 @@ def _describe_signed_votes(audit: VoteAudit) -> Iterator[str]:
     for key, reviewers in reviewers_by_key.items():
         if len(reviewers) > 1:
             yield f"Warning: {' and '.join(reviewers)} signed with the same key, so they may be one person: {key}"
-    for uid, name in sorted(audit.cluster_names.items()):
+    clusters = (statement.cluster for statement in audit.statements_by_vote.values())
+    for uid, name in sorted({cluster.uid: cluster.name for cluster in clusters}.items()):
         yield f"Signed for the cluster {name}, whose namespace kube-system has the UID {uid}."
 
 

@@ -9,6 +9,7 @@ from dataclasses import dataclass, field
 from typing import NamedTuple
 
 from countersign.api.outcomes import COUNTED, ReviewerVerdict
+from countersign.api.types import Cluster
 from countersign.decision.response import Reason
 from countersign.decision_log.targets import identify_object, parse_logged_target
 from countersign.kube.document import JsonObject, get_list, get_mapping, get_string
@@ -30,7 +31,9 @@ class SignedStatement(NamedTuple):
     """What an auditor needs of a statement whose signature is valid."""
 
     act: Act
+    cluster: Cluster
     agents: frozenset[str]
+    sponsors: tuple[str, ...]
     required: int
     """The number of approvals that the change request needed when it was opened."""
 
@@ -43,8 +46,6 @@ class VoteAudit:
     """The votes with which a record says that a deletion was allowed."""
     statements_by_vote: dict[LoggedVote, SignedStatement] = field(default_factory=dict)
     """What each signed vote is about."""
-    cluster_names: dict[str, str] = field(default_factory=dict)
-    """The clusters that the signed statements name, by their UIDs."""
     faults: list[str] = field(default_factory=list)
 
 
@@ -132,12 +133,21 @@ class VoteCollector:
                 return
             fields = parse_statement_fields(proof["statement"])
             statements_by_key[proof["key"]] = _summarize_statement(act, fields)
-            audit.cluster_names.setdefault(act.cluster_uid, get_string(fields, "cluster.name"))
         audit.keys_by_vote[vote] = tuple(statements_by_key)
         if statements_by_key:  # The request's name is a digest of its act, so all have the same.
             audit.statements_by_vote[vote] = next(iter(statements_by_key.values()))
 
 
 def _summarize_statement(act: Act, fields: JsonObject) -> SignedStatement:
-    agents = (str(value) for path, value in fields.items() if path.startswith("requester.agents["))
-    return SignedStatement(act, frozenset(agents), fields["required"])
+    return SignedStatement(
+        act=act,
+        cluster=Cluster(get_string(fields, "cluster.name"), act.cluster_uid),
+        agents=frozenset(_list_items(fields, "requester.agents")),
+        sponsors=_list_items(fields, "requester.sponsors"),
+        required=fields["required"],
+    )
+
+
+def _list_items(fields: JsonObject, list_path: str) -> tuple[str, ...]:
+    """A statement has a line for each item of a list, such as `requester.agents[0]`."""
+    return tuple(str(value) for path, value in fields.items() if path.startswith(f"{list_path}["))

@@ -22,6 +22,8 @@ from countersign.signatures.statement import render_text_to_sign
 _MAX_LINE_LENGTH: Final = 16_000  # Container runtimes split a line after 16,384 characters.
 _CHAIN_FIELDS_LENGTH: Final = 500  # for `replica`, `process`, `seq`, `prev` and `hash`
 _MAX_REMEMBERED_VOTES: Final = 10_000
+_OPTIONAL_FIELDS: Final = ("cluster", "weakens", "changes", "unsigned")
+"""These get the space that the rest of a record and its proof leave, in this order."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -58,7 +60,7 @@ def _is_plain_deletion(request: ChangeRequest) -> bool:
 
 
 class ProofLog:
-    """A `DecisionLog` that writes as much of a record's `Proof` as fits into its line."""
+    """A `DecisionLog` that writes as much of a record's `Proof` and optional fields as fits into its line."""
 
     def __init__(self, log: DecisionLog) -> None:
         self._log = log
@@ -70,24 +72,21 @@ class ProofLog:
         return self._log.position
 
     def append(self, record: Mapping[str, object]) -> None:
-        proof = record.get("proof")
-        if not isinstance(proof, Proof):
-            self._log.append(record)
-            return
-        fitted = {**record, "proof": proof.fields}
-        if _count_free_characters(fitted) < 0:
-            del fitted["proof"]
-            self._log.append(fitted)
-        elif proof.list_lines:
-            self._append_with_next_list_lines(fitted, proof)
-        else:
-            self._log.append(fitted)
+        fitted = dict(record)
+        optional: Json = {name: fitted.pop(name) for name in _OPTIONAL_FIELDS if name in fitted}
+        proof = fitted.pop("proof", None)
+        if isinstance(proof, Proof):
+            fitted = _add_fields_that_fit(fitted, {"proof": proof.fields})
+            if proof.list_lines and "proof" in fitted:
+                self._append_with_next_list_lines(fitted, proof, optional)
+                return
+        self._log.append(_add_fields_that_fit(fitted, optional))
 
-    def _append_with_next_list_lines(self, record: Json, proof: Proof) -> None:
+    def _append_with_next_list_lines(self, record: Json, proof: Proof, optional: Json) -> None:
         # The stored log's reserved share skips a repeated vote, so that must carry no lines.
         vote = f"{record['changeRequest']} {record['reviewers']} {record['verdict']}"
         if vote in self._logged_votes:
-            self._log.append(record)
+            self._log.append(_add_fields_that_fit(record, optional))
             return
         if len(self._logged_votes) >= _MAX_REMEMBERED_VOTES:
             self._logged_votes.clear()
@@ -95,11 +94,19 @@ class ProofLog:
         reference = proof.fields["list"]
         start = self._logged_line_counts.get(reference["sha256"], 0)
         lines = _take_lines(proof.list_lines[start:], _count_free_characters(record))
-        part = {**reference, "lines": lines}
-        self._log.append({**record, "proof": {**proof.fields, "list": part}})
+        with_lines = {**record, "proof": {**proof.fields, "list": {**reference, "lines": lines}}}
+        self._log.append(_add_fields_that_fit(with_lines, optional))
         # This comes last, so that the next record gets these lines if the write has failed.
         self._logged_votes.add(vote)
         self._logged_line_counts[reference["sha256"]] = start + len(lines)
+
+
+def _add_fields_that_fit(record: Json, fields: Json) -> Json:
+    for name, value in fields.items():
+        longer = {**record, name: value}
+        if _count_free_characters(longer) >= 0:
+            record = longer
+    return record
 
 
 def _count_free_characters(record: Json) -> int:

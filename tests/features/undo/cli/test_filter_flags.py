@@ -53,11 +53,17 @@ def test_usual_forms_of_a_time_are_read(parse_since, value):
         "2026-12-24+01:00",
         "2026-12-24118:00",
         "2026-12-24T18:30:15:20",
+        "3M",
     ],
 )
 def test_mistyped_time_is_not_read_as_another(parse_since, value):
     with pytest.raises(argparse.ArgumentError, match="is not a duration or a time"):
         parse_since(value)
+
+
+def test_duration_may_have_capitals(parse_since):
+    since = parse_since("1D24H")
+    assert (datetime.now(UTC) - since).days == 2
 
 
 def test_local_time_that_the_clocks_skipped_is_an_error(parse_since):

@@ -44,7 +44,7 @@ def _parse_since_argument(value: str) -> datetime:
     """Returns the time that `--since` means: a duration before now, or a date and time."""
     try:
         if "-" not in value[1:]:
-            return parse_since_argument(value.lower())
+            return parse_since_argument(value)
         written = parse_typed_time(value)
         time = written.astimezone()
     except ValueError, OverflowError, argparse.ArgumentTypeError:
