@@ -335,6 +335,29 @@ def test_unwatched_target_is_polled_a_bounded_number_of_times(
     )
 
 
+def test_target_of_an_old_request_is_read_less_often_but_at_once_after_a_vote(story, operator):
+    story.update_spec("protectedenvironments", "default", approvals={"required": 2})
+    story.world.create("persistentvolumes", "pv", spec={})
+    request = get_change_request_name(
+        story.main.ask(story.world.build_deletion_request(KIRO_USER, "persistentvolumes", "pv"))
+    )
+
+    def count_reads(passes):
+        operator.api.calls.clear()
+        for _ in range(passes):
+            reconcile_requests(operator, after=15 * SECOND)
+        return operator.api.calls.count(("GET", build_api_path("persistentvolumes", "pv")))
+
+    reconcile_requests(operator)
+    assert count_reads(40) == 40
+    reconcile_requests(operator, after=timedelta(hours=6))
+    assert count_reads(40) == 2
+    story.sign(request)
+    assert (count_reads(1), count_reads(10)) == (1, 0)
+    story.world.delete("persistentvolumes", "pv")
+    assert reconcile_requests(operator, after=timedelta(minutes=5))["cause"] == "TargetDeleted"
+
+
 # ── garbage collection ────────────────────────────────────────────────────────────────────────────
 
 

@@ -9,7 +9,7 @@ from collections import deque
 from collections.abc import Callable, Collection
 from dataclasses import replace
 from datetime import datetime, timedelta
-from typing import Final
+from typing import Final, NamedTuple
 
 from countersign.api.digests import compute_write_digest
 from countersign.api.protected_kinds import NAMESPACES
@@ -27,13 +27,28 @@ from countersign.operator.change_request.status import list_approvers
 _log = logging.getLogger(__name__)
 
 POLL_INTERVAL: Final = timedelta(seconds=15)
-"""How often a target is read while its request is not approved, or after a read has failed."""
+"""How often a target is read while its request is new, or approved but the last read has failed."""
+_MAX_POLL_INTERVAL: Final = timedelta(minutes=5)
 
 POLL_INTERVAL_APPROVED: Final = timedelta(seconds=1)
 
 _LIVE_TIMEOUT: Final = 5.0
 
 _MAX_RECENT_NAMESPACE_EVENTS: Final = 1000  # how many recent namespace events are remembered
+
+
+def _compute_pending_poll_interval(request: ChangeRequest, now: datetime) -> timedelta:
+    """A second for each minute that the request has waited, within limits."""
+    age = now - (request.meta.created or now)
+    return min(max(age / 60, POLL_INTERVAL), _MAX_POLL_INTERVAL)
+
+
+class _TargetRead(NamedTuple):
+    at: float
+    """The monotonic time."""
+    succeeded: bool
+    votes: int
+    """How many Approvals the request had then."""
 
 
 class RequestObserver:
@@ -43,9 +58,7 @@ class RequestObserver:
         self._clock = clock
         self._wake = wake
         self._pass_began = 0.0
-        # For each change request: the monotonic time of the last read of its target, and whether
-        # that read succeeded.
-        self._last_live_read: dict[str, tuple[float, bool]] = {}
+        self._last_live_read: dict[str, _TargetRead] = {}  # by the change request's name
         # For each namespace with a request to delete it: how many events its PVCs have had.
         self._pvc_events: dict[str, int] = {}
         # For each such request: that number when its list of PVCs was last compared.
@@ -172,13 +185,15 @@ class RequestObserver:
             return TargetObservation(done=True)
         if not self._needs_live_read(request, state, snapshot):
             return NOTHING_SEEN
+        name = request.meta.name
+        votes = len(snapshot.approvals.get(name, ()))
         try:
             live = await self._live.read_target(request.target, timeout=_LIVE_TIMEOUT)
         except CannotDecideError as error:
-            self._last_live_read[request.meta.name] = (self._pass_began, False)
-            _log.warning("the target of %s: %s", request.meta.name, error)
+            self._last_live_read[name] = _TargetRead(self._pass_began, succeeded=False, votes=votes)
+            _log.warning("the target of %s: %s", name, error)
             return NOTHING_SEEN
-        self._last_live_read[request.meta.name] = (self._pass_began, True)
+        self._last_live_read[name] = _TargetRead(self._pass_began, succeeded=True, votes=votes)
         return observe_target(live, request)
 
     def _has_watch_shown_change(self, request: ChangeRequest) -> bool:
@@ -198,9 +213,13 @@ class RequestObserver:
             )
         if state.phase in (RequestPhase.REJECTED, RequestPhase.ENDED):
             return True  # The outcome will be final, and the change may just have been made.
-        if request.meta.name not in self._last_live_read:
+        last = self._last_live_read.get(request.meta.name)
+        if last is None or last.votes != len(snapshot.approvals.get(request.meta.name, ())):
             return True
-        read_at, was_readable = self._last_live_read[request.meta.name]
-        is_approved = state.tally.quorum_at is not None
-        interval = POLL_INTERVAL_APPROVED if is_approved and was_readable else POLL_INTERVAL
-        return self._pass_began >= read_at + interval.total_seconds()
+        if state.tally.quorum_at is None:
+            interval = _compute_pending_poll_interval(request, self._clock.now())
+        elif last.succeeded:
+            interval = POLL_INTERVAL_APPROVED
+        else:
+            interval = POLL_INTERVAL
+        return self._pass_began >= last.at + interval.total_seconds()
