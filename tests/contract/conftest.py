@@ -63,9 +63,13 @@ async def site(api, world):
 
 
 @asynccontextmanager
-async def connect_client(server):
+async def connect_client(server, **options):
     client = KubernetesApi(
-        server=server.url, ca_file=server.ca_file, token_file=server.token_file, user_agent="tests"
+        server=server.url,
+        ca_file=server.ca_file,
+        token_file=server.token_file,
+        user_agent="tests",
+        **options,
     )
     try:
         yield client

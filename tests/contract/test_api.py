@@ -177,6 +177,19 @@ async def test_timeout_raises_api_error_with_status_zero(api, server):
     assert error.value.status == 0
 
 
+async def test_write_timeout_is_the_default_of_writes_alone(server):
+    server.delay = 0.3
+    path = f"{NAMESPACES}/payments"
+    async with connect_client(server, write_timeout=0.05) as api:
+        for write in (api.create, api.replace, api.patch):
+            with pytest.raises(ApiError, match=r"no answer|out of reach"):
+                await write(path, {})
+        with pytest.raises(NotFoundError):
+            await api.delete(path, timeout=5)
+        with pytest.raises(NotFoundError):
+            await api.get(path)
+
+
 async def test_unreachable_api_server_raises_api_error(server):
     api = KubernetesApi(
         server="https://127.0.0.1:1",

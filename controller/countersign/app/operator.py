@@ -3,7 +3,7 @@
 import asyncio
 import logging
 import signal
-from typing import Any
+from typing import Any, Final
 
 from aiohttp import web
 
@@ -19,6 +19,9 @@ from countersign.kube.clock import SystemClock
 
 _log = logging.getLogger(__name__)
 
+_WRITE_TIMEOUT: Final = 35.0
+"""A busy API server gives a write 34 seconds, but drops it if the client hangs up earlier."""
+
 
 def run_operator(settings: Settings) -> int:
     """Runs the operator until SIGTERM, and returns the exit status.
@@ -30,9 +33,8 @@ def run_operator(settings: Settings) -> int:
 
 
 async def _run_and_clean_up(settings: Settings) -> int:
-    context = create_operator_context(
-        settings, build_api_client(settings, "operator"), SystemClock()
-    )
+    api = build_api_client(settings, "operator", write_timeout=_WRITE_TIMEOUT)
+    context = create_operator_context(settings, api, SystemClock())
     operator = build_operator(context, list_feature_hook_functions("operator"))
     stop = asyncio.Event()
     for number in (signal.SIGTERM, signal.SIGINT):

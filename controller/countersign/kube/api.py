@@ -85,8 +85,8 @@ class ListPage(NamedTuple):
 class Api(Protocol):
     """The Kubernetes API, with objects as plain JSON.
 
-    `path` begins with /api or /apis, and `timeout` is in seconds. Methods raise ApiError or its
-    subclasses.
+    `path` begins with /api or /apis, and `timeout` is in seconds. Each process has its own default
+    for writes (config/client.py). Methods raise ApiError or its subclasses.
     """
 
     async def get(
@@ -117,9 +117,13 @@ class Api(Protocol):
         CountersignError if the response is not a list.
         """
 
-    async def create(self, path: str, body: JsonObject, *, timeout: float = 10) -> JsonObject: ...
+    async def create(
+        self, path: str, body: JsonObject, *, timeout: float | None = None
+    ) -> JsonObject: ...
 
-    async def replace(self, path: str, body: JsonObject, *, timeout: float = 10) -> JsonObject: ...
+    async def replace(
+        self, path: str, body: JsonObject, *, timeout: float | None = None
+    ) -> JsonObject: ...
 
     async def patch(
         self,
@@ -127,11 +131,11 @@ class Api(Protocol):
         body: Any,
         *,
         content_type: str = "application/merge-patch+json",
-        timeout: float = 10,
+        timeout: float | None = None,
     ) -> JsonObject: ...
 
     async def delete(
-        self, path: str, *, uid: str = "", version: str = "", timeout: float = 10
+        self, path: str, *, uid: str = "", version: str = "", timeout: float | None = None
     ) -> None:
         """Deletes the object at `path`.
 

@@ -87,6 +87,7 @@ class KubernetesApi:
         token_file: Path,
         user_agent: str,
         clock: Clock | None = None,
+        write_timeout: float = 10,
     ) -> None:
         configuration = Configuration(host=server, ssl_ca_cert=str(ca_file))
         configuration.retries = None
@@ -101,6 +102,7 @@ class KubernetesApi:
         self._token_read = float("-inf")
         self._user_agent = user_agent
         self._clock = clock
+        self._write_timeout = write_timeout
         self.clock_ahead = timedelta()
         """How far our clock is ahead of the API server's.
 
@@ -163,10 +165,14 @@ class KubernetesApi:
                 return
             rest = {"continue": following}
 
-    async def create(self, path: str, body: JsonObject, *, timeout: float = 10) -> JsonObject:
+    async def create(
+        self, path: str, body: JsonObject, *, timeout: float | None = None
+    ) -> JsonObject:
         return await self._request_json("POST", path, body=body, timeout=timeout)
 
-    async def replace(self, path: str, body: JsonObject, *, timeout: float = 10) -> JsonObject:
+    async def replace(
+        self, path: str, body: JsonObject, *, timeout: float | None = None
+    ) -> JsonObject:
         return await self._request_json("PUT", path, body=body, timeout=timeout)
 
     async def patch(
@@ -175,7 +181,7 @@ class KubernetesApi:
         body: Any,
         *,
         content_type: str = "application/merge-patch+json",
-        timeout: float = 10,
+        timeout: float | None = None,
     ) -> JsonObject:
         return await self._request_json(
             "PATCH", path, body=body, content_type=content_type, timeout=timeout
@@ -191,7 +197,7 @@ class KubernetesApi:
         return tuple(response.headers.getall("Warning", ()))
 
     async def delete(
-        self, path: str, *, uid: str = "", version: str = "", timeout: float = 10
+        self, path: str, *, uid: str = "", version: str = "", timeout: float | None = None
     ) -> None:
         body: dict[str, object] = {"kind": "DeleteOptions", "apiVersion": "v1"}
         expected = {"uid": uid, "resourceVersion": version}
@@ -222,8 +228,10 @@ class KubernetesApi:
             response.close()
 
     async def _request_json(
-        self, method: str, path: str, *, timeout: float, **parts: Any
+        self, method: str, path: str, *, timeout: float | None, **parts: Any
     ) -> JsonObject:
+        if timeout is None:
+            timeout = self._write_timeout
         return _parse_response(await self._request_bytes(method, path, timeout=timeout, **parts))
 
     async def _request_bytes(
