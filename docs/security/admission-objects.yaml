@@ -3958,7 +3958,7 @@ admissionObjects:
           && (!has(object.metadata.finalizers))
           && (has(oldObject.metadata.finalizers))
           && (!has(oldObject.metadata.deletionTimestamp)) ? [JSONPatch{op: 'add', path: '/metadata/finalizers', value:
-          oldObject.metadata.finalizers}] : [])
+          oldObject.metadata.finalizers.map(name, name)}] : [])
 - apiVersion: admissionregistration.k8s.io/v1
   kind: MutatingAdmissionPolicyBinding
   metadata:

@@ -7,8 +7,9 @@ from contextlib import ExitStack
 
 import pytest
 
+from tests.controlplane import waiting
 from tests.controlplane.api import path
-from tests.controlplane.objects import claim, volume
+from tests.controlplane.objects import claim, manifest, volume
 from tests.docs.pages import load_page
 from tests.e2e._applications import Application, get_collection, get_name
 from tests.e2e._finalizers import FINALIZERS, Operator, is_terminating
@@ -20,7 +21,7 @@ from tests.support.person import ShellUser
 pytestmark = pytest.mark.nightly
 
 PAGE = load_page("docs/operations/stuck-deletion.md")
-CHOOSE, SAVE, END, UNDO, APPLY = (block.text for block in PAGE.blocks("sh"))
+CHOOSE, SAVE, END, UNDO, APPLY, RECREATE = (block.text for block in PAGE.blocks("sh"))
 SCOPES = dict(re.findall(r"(?m)^\| ([\w ]+) \| `(-.*)` \|$", PAGE.text))
 [RETAIN] = [code for code in PAGE.inline_code() if code.startswith("kubectl patch pv")]
 
@@ -167,3 +168,23 @@ def test_custom_resource_returns_and_what_is_not_terminating_keeps_its_finalizer
     assert incident.run(END).code != 0
     assert incident.run(SAVE + END).code == 0
     assert api.get(database)["metadata"]["finalizers"] == FINALIZERS
+
+
+def test_leftovers_of_a_forced_namespace_can_be_deleted_once_it_exists_again(cluster, tmp_path):
+    shop = cluster.namespace("forced")
+    secret = manifest("Secret", "left")
+    secret["metadata"]["finalizers"] = ["example.com/never"]
+    cluster.api.create(path("secrets", namespace=shop), secret)
+    cluster.api.delete(path("namespaces", shop))
+    admin = ShellUser.at(cluster.paths, "admin", tmp_path)
+    force = f"kubectl get namespace {shop} -o json | jq '.spec.finalizers = []' | kubectl replace --raw /api/v1/namespaces/{shop}/finalize -f -"
+    waiting.until(lambda: admin.run(force).code == 0, "the finalizer was to be removed")
+    delete = f"kubectl delete secret left -n {shop} --wait=false"
+    waiting.until(
+        lambda: f'"{shop}" not found' in admin.run(delete).text, "the deletion was to fail"
+    )
+
+    assert admin.run(RECREATE.replace("shop", shop)).code == 0
+    waiting.until(lambda: admin.run(delete).code == 0, "the deletion was to pass")
+    cluster.api.patch(path("secrets", "left", namespace=shop), {"metadata": {"finalizers": None}})
+    cluster.api.wait_gone(path("secrets", "left", namespace=shop))

@@ -365,4 +365,6 @@ def _build_keep_finalizers_patch() -> str:
         "has(oldObject.metadata.finalizers)",
         "!has(oldObject.metadata.deletionTimestamp)",
     )
-    return f"{lacks} ? [JSONPatch{{op: 'add', path: '/metadata/finalizers', value: oldObject.metadata.finalizers}}] : []"
+    # From Kubernetes 1.37 on, a patch's value cannot be a list of the object itself, so copy it.
+    finalizers = "oldObject.metadata.finalizers.map(name, name)"
+    return f"{lacks} ? [JSONPatch{{op: 'add', path: '/metadata/finalizers', value: {finalizers}}}] : []"
