@@ -150,6 +150,23 @@ def test_a_new_increment_fires_once(assert_firing, counter, up, started):
     assert_firing(series, *COUNTERS)
 
 
+def test_no_alert_repeats_when_the_lease_moves(assert_firing):
+    """The new leader reports its gauges three minutes after the old one's last report."""
+    alerts = [
+        *("AgentNotHeld", "CertificateEnds", "GlassBroken", "HistoryShareFilling"),
+        *("HistoryUnwritable", "LockedDown", "ManyReleasedVolumes", "NotificationsFail"),
+        *("RequestWaiting", "ReviewerKeysExpire", "TooFewReviewers", "WatchStopped"),
+        "WebhookUnreachable",
+    ]
+    series = {}
+    for alert in alerts:
+        [(gauge, values)] = FAULTS[alert].items()
+        value = "15000" if alert == "RequestWaiting" else values.removesuffix("x120")
+        series[f'{gauge}{{pod="old"}}'] = f"{value}x69 stale"
+        series[f'{gauge}{{pod="new"}}'] = f"_x73 {value}x47"
+    assert_firing(series, *alerts)
+
+
 def test_a_failed_scrape_does_not_repeat_a_lockdown_or_break_glass(assert_firing):
     gauges = ("countersign_locked_down", "countersign_glass_broken")
     assert_firing(dict.fromkeys(gauges, "1x59 stale 1x59"), "LockedDown", "GlassBroken")

@@ -183,6 +183,10 @@ def test_conflicting_values_are_rejected_with_one_message_each(
     assert said.count("\n- ") == len(sentences), "and nothing else"
 
 
+def test_null_does_not_turn_own_work_off(chart: Chart) -> None:
+    assert 'set it to ""' in chart.get_validation_error({"default": {"ownWork": None}})
+
+
 def test_null_value_renders_as_empty_or_fails_with_an_error_that_names_it(chart: Chart) -> None:
     """A value is null if everything under its key is commented out.
 

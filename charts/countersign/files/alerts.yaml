@@ -1,10 +1,12 @@
 # The groups of the PrometheusRule (prometheusRule.enabled), in Prometheus' format. docs/operations.md has a runbook for each alert.
+# Only the operator's leader reports some gauges. keep_firing_for keeps their alerts from resolving while the Lease moves or a scrape fails.
 groups:
 - name: countersign
   rules:
   - alert: CountersignWebhookUnreachable
     expr: max(countersign_webhook_unreachable) == 1
     for: 1m
+    keep_firing_for: 5m
     labels: {severity: critical}
     annotations:
       summary: 'The API server gets no answer from Countersign''s webhook'
@@ -40,6 +42,7 @@ groups:
   - alert: CountersignWatchStopped
     expr: max(countersign_watch_stopped) == 1
     for: 1m
+    keep_firing_for: 5m
     labels: {severity: critical}
     annotations:
       summary: 'One of Countersign''s watches has stopped'
@@ -55,6 +58,7 @@ groups:
   - alert: CountersignHistoryUnwritable
     expr: max(countersign_history_unwritable) == 1
     for: 5m
+    keep_firing_for: 5m
     labels: {severity: warning}
     annotations:
       summary: 'Countersign cannot write its history'
@@ -79,6 +83,7 @@ groups:
       runbook: docs/operations.md#countersignhistoryskipped
   - alert: CountersignHistoryShareFilling
     expr: max by (agent) (countersign_history_share_used) > 0.5
+    keep_firing_for: 5m
     labels: {severity: warning}
     annotations:
       summary: 'The agent {{ $labels.agent }} has filled {{ $value | humanizePercentage }} of its share of the history'
@@ -144,6 +149,7 @@ groups:
   - alert: CountersignCertificateEnds
     expr: max(countersign_certificate_expiry_timestamp_seconds) - time() < 20 * 86400 and max(countersign_operator_leading) == 1
     for: 10m
+    keep_firing_for: 5m
     labels: {severity: warning}
     annotations:
       summary: 'The webhook''s certificate expires within 20 days, or its replacement is invalid'
@@ -166,15 +172,16 @@ groups:
       description: 'The operator has restored it. Look up who did it in the API server''s audit log.'
       runbook: docs/operations.md#countersignguardtamperedwith
   - alert: CountersignLockedDown
-    # Without last_over_time, a failed scrape would resolve the alert, and the next one would send it again.
-    expr: max(last_over_time(countersign_locked_down[5m])) == 1
+    expr: max(countersign_locked_down) == 1
+    keep_firing_for: 5m
     labels: {severity: critical}
     annotations:
       summary: Agents are locked down after tampering
       description: All their protected changes are denied, even approved ones. Investigate, then set spec.lockdownLifted of the ProtectedEnvironment default, which requires approval.
       runbook: docs/operations.md#countersignlockeddown
   - alert: CountersignGlassBroken
-    expr: max(last_over_time(countersign_glass_broken[5m])) == 1
+    expr: max(countersign_glass_broken) == 1
+    keep_firing_for: 5m
     labels: {severity: critical}
     annotations:
       summary: 'Break-glass is active: for one hour, people need no approval'
@@ -183,6 +190,7 @@ groups:
   - alert: CountersignAgentNotHeld
     expr: min by (agent) (countersign_agent_held) == 0
     for: 15m
+    keep_firing_for: 5m
     labels: {severity: warning}
     annotations:
       summary: 'Agent {{ $labels.agent }} has permissions that bypass Countersign'
@@ -190,6 +198,7 @@ groups:
       runbook: docs/operations.md#countersignagentnotheld
   - alert: CountersignRequestWaiting
     expr: max(countersign_oldest_pending_request_age_seconds) > 4 * 3600
+    keep_firing_for: 5m
     labels: {severity: warning}
     annotations:
       summary: 'A change request has been pending for {{ $value | humanizeDuration }}'
@@ -198,6 +207,7 @@ groups:
   - alert: CountersignTooFewReviewers
     expr: min by (environment) (countersign_environment_satisfiable) == 0
     for: 1h
+    keep_firing_for: 5m
     labels: {severity: warning}
     annotations:
       summary: 'Too few reviewers are eligible in the environment {{ $labels.environment }}'
@@ -206,6 +216,7 @@ groups:
   - alert: CountersignReviewerKeysExpire
     expr: min by (environment) (countersign_environment_keys_expiry_timestamp_seconds) - time() < 14 * 86400
     for: 10m
+    keep_firing_for: 5m
     labels: {severity: warning}
     annotations:
       summary: 'Expiring keys leave too few reviewers in the environment {{ $labels.environment }} in {{ $value | humanizeDuration }}'
@@ -235,6 +246,7 @@ groups:
   - alert: CountersignManyReleasedVolumes
     expr: max(countersign_released_volumes) > 50 or max(countersign_released_volumes_bytes) > 2 ^ 40
     for: 1h
+    keep_firing_for: 5m
     labels: {severity: warning}
     annotations:
       summary: 'More than 50 disks of deleted PVCs, or more than 1 TiB, are retained'
@@ -243,6 +255,7 @@ groups:
   - alert: CountersignNotificationsFail
     expr: max(countersign_notification_addresses_failing) > 0
     for: 15m
+    keep_firing_for: 5m
     labels: {severity: warning}
     annotations:
       summary: 'Some notifications about change requests are not delivered'

@@ -61,6 +61,9 @@
 {{- if hasSuffix ".localhost" ((.Values.page).host | default "") -}}
 {{- $faults = append $faults "page.host: any program on a reviewer's machine could serve a fake web UI at a localhost name, and obtain approvals. Use a host name with a dot that only you serve." -}}
 {{- end -}}
+{{- if not (hasKey $environment "ownWork") -}}
+{{- $faults = append $faults "default.ownWork is null, which an upgrade can turn back into the default. To turn own work off, set it to \"\"." -}}
+{{- end -}}
 {{- if and $environment.peopleConfirm (eq $environment.protectFrom "Agents") -}}
 {{- $faults = append $faults "default.peopleConfirm: people need no approval with default.protectFrom=Agents. Set that to People, or remove peopleConfirm." -}}
 {{- end -}}
