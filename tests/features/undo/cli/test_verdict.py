@@ -68,7 +68,7 @@ def test_failure_has_its_object_cause_and_remedy(shop, monkeypatch, dry_run, pri
     assert conflict.rerun is Rerun.REPLACE
     assert missing.subject == "Secret shop/key"
     assert missing.reason is FindingReason.NEED_ABSENT
-    assert "lack something that they need (see above)" in shop.shown.splitlines()[-4]
+    assert "A needed object is missing (see above)" in shop.shown.splitlines()[-4]
     assert shop.shown.splitlines()[-3:-1] == [
         f"Next, for {missing.subject}: {missing.remedy}",
         f"Next, for {conflict.subject}: {conflict.remedy}",

@@ -283,7 +283,7 @@ def _apply_and_verify(
         with defer_interrupt():
             steps = count_stopped_as_replaced(plan.steps)
             results = verify_steps(context, steps, failed, unsettled)
-            is_marked = journal.mark_undone([result.remaining for result in results])
+            is_marked = journal.mark_undone([result.drop_cancelled_changes() for result in results])
         if not is_marked and any(step.action is UndoAction.REVERT for step in plan.steps):
             findings.append(_build_not_marked_warning(journal))
         terminal.set_progress("Checking what the restored objects need ...")

@@ -127,7 +127,7 @@ _DEFINITIONS: Final = ObjectLocation(
 )
 
 
-def _list_needs_of_pods(place: ObjectLocation, workload: JsonObject, kinds: Kinds) -> _Targets:
+def list_needs_of_pods(place: ObjectLocation, workload: JsonObject, kinds: Kinds) -> _Targets:
     if place.qualified_resource not in _WORKLOADS:
         return
     pod = get_pod_spec(workload)
@@ -225,7 +225,7 @@ def _list_endpoints(place: ObjectLocation, service: JsonObject, _: Kinds) -> _Ta
 
 
 _RULES: Final[dict[Relation, _Rule]] = {
-    Relation.PODS: _list_needs_of_pods,
+    Relation.PODS: list_needs_of_pods,
     Relation.OWNER: _list_owners,
     Relation.RELEASE: _list_objects_of_release,
     Relation.DEFINITION: _list_definitions,

@@ -160,7 +160,7 @@ class UndoStep(NamedTuple):
         """Whether the deleted object exists again, even if no run has marked it as undone yet."""
         if not (self.action is UndoAction.NOTHING and self.live and self.deletions):
             return False
-        return self.recreates or self.deletions[-1].undone
+        return self.recreates or any(deletion.undone for deletion in self.deletions)
 
     @property
     def note_reasons(self) -> set[NoteReason]:

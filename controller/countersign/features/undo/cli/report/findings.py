@@ -137,7 +137,7 @@ def _sum_up(counts: dict[str, int], verdict: UndoVerdict) -> str:
     if losses:
         return f"{totals}. Something may be lost (see above)"
     if reasons.intersection(NEED_REASONS):
-        return f"{totals}. The restored objects lack something that they need (see above)"
+        return f"{totals}. A needed object is missing (see above)"
     if FindingReason.MAY_BE_MISSED in reasons:
         return f"{totals}. Something may be missing (see above)"
     if reasons:

@@ -27,7 +27,11 @@ from countersign.features.undo.cli.verify.custom_resources import (
 )
 from countersign.features.undo.cli.verify.deployed import find_undeployed
 from countersign.features.undo.cli.verify.empty_disks import find_empty_stateful_sets
-from countersign.features.undo.cli.verify.needs import explain_unmet_needs, verify_needs
+from countersign.features.undo.cli.verify.needs import (
+    explain_needs_of_survivors,
+    explain_unmet_needs,
+    verify_needs,
+)
 from countersign.features.undo.cli.verify.others import find_other_deletions
 from countersign.features.undo.cli.verify.outside import (
     find_absent_services,
@@ -103,6 +107,7 @@ def list_plan_findings(
     findings += find_lost_objects_of_definitions(plan)
     findings += find_empty_stateful_sets(context, plan)
     findings += find_undeployed(context, plan)
+    findings += explain_needs_of_survivors(context, plan)
     findings += warn_of_unclear_answers(context.options, plan)
     if plan.blockers.held:
         findings.append(explain_stuck_deletion(context, plan.blockers.held))

@@ -8,22 +8,26 @@ say how to get the missing object. The functions raise KubectlError.
 import time
 from collections import defaultdict
 from collections.abc import Iterator, Sequence
+from itertools import product
 from typing import Final
 
+from countersign.cli.cluster.kubectl import KubectlError
 from countersign.cli.console.printed_commands import format_command
 from countersign.features.undo.cli.context import Context
 from countersign.features.undo.cli.plan.absent import UnmetNeeds, check_needs, find_unmet_needs
 from countersign.features.undo.cli.plan.needed_copies import NeededCopies
-from countersign.features.undo.cli.plan.needs import Need, Relation
+from countersign.features.undo.cli.plan.needs import Need, Relation, list_needs_of_pods
 from countersign.features.undo.cli.plan.notes import READ_AGAIN, Rerun
 from countersign.features.undo.cli.plan.planner import Plan
 from countersign.features.undo.cli.plan.step import UndoStep
 from countersign.features.undo.cli.read.history import build_scope
 from countersign.features.undo.cli.read.kinds import ServedKinds
+from countersign.features.undo.cli.read.live import list_all_pages
 from countersign.features.undo.cli.verify.verdict import FindingReason, UndoFinding
 from countersign.features.undo.history.entry import ObjectLocation
 from countersign.features.undo.history.helm_storage import LIMITS
-from countersign.features.undo.history.kinds import DEFINITIONS
+from countersign.features.undo.history.kinds import CLAIMS, DEFINITIONS
+from countersign.kube.document import get_name, is_terminating
 from countersign.kube.words import format_truncated_list
 
 _POLL_SECONDS: Final = 1
@@ -44,6 +48,13 @@ _CANNOT_TELL: Final = (
 _NEVER_EXISTED: Final = "It did not exist when the namespace was deleted."
 _MAY_DANGLE: Final = (Relation.PODS, Relation.ROLE, Relation.ENDPOINTS)
 _LOOK_AGAIN: Final = "To look for a copy in the history, run:"
+_USED_BY_PODS: Final = ("configmaps", CLAIMS, "secrets", "serviceaccounts")
+_WORKLOADS: Final = (
+    ObjectLocation("apps", "v1", "daemonsets", "", ""),
+    ObjectLocation("apps", "v1", "deployments", "", ""),
+    ObjectLocation("apps", "v1", "statefulsets", "", ""),
+    ObjectLocation("batch", "v1", "cronjobs", "", ""),
+)
 
 
 def verify_needs(kinds: ServedKinds, steps: Sequence[UndoStep]) -> UnmetNeeds:
@@ -70,6 +81,45 @@ def explain_unmet_needs(context: Context, plan: Plan, unmet: UnmetNeeds) -> list
         *_explain_objects(context, plan, others),
         *explain_unknown_needs(unmet),
     ]
+
+
+def explain_needs_of_survivors(context: Context, plan: Plan) -> list[UndoFinding]:
+    """Returns findings for the objects that the plan leaves deleted, and that live workloads need.
+
+    For example, the selected changes have both created and deleted a Deployment's Secret.
+    """
+    left_deleted = {step.place for step in plan.steps if _is_left_deleted(step)}
+    rewritten = {step.place: step.wanted for step in plan.steps if step.writes}
+    kinds = ServedKinds(context.cluster)
+    needs = []
+    for namespace, kind in product({place.namespace for place in left_deleted}, _WORKLOADS):
+        collection = kind._replace(namespace=namespace)
+        try:
+            workloads = list(list_all_pages(context.cluster, collection.collection_path))
+        except KubectlError as error:
+            names = format_truncated_list(
+                sorted(map(plan.names.describe, left_deleted)), _MAX_LISTED
+            )
+            description = f"Warning: undo cannot tell whether a workload needs {names}: {error}"
+            is_failure = not error.is_forbidden
+            return [
+                UndoFinding(FindingReason.READ_FAILED, names, description, is_failure=is_failure)
+            ]
+        for workload in workloads:
+            place = collection._replace(name=get_name(workload))
+            for needed, is_required in list_needs_of_pods(
+                place, rewritten.get(place, workload), kinds
+            ):
+                if needed in left_deleted:
+                    needs.append(Need(needed, place, Relation.PODS, is_required))
+    return list(_explain_objects(context, plan, needs))
+
+
+def _is_left_deleted(step: UndoStep) -> bool:
+    """Whether the object stays deleted without any failure, and is of a kind that pods use."""
+    is_gone = bool(step.deletions) and (not step.live or is_terminating(step.live))
+    is_used_by_pods = step.place.qualified_resource in _USED_BY_PODS
+    return is_gone and is_used_by_pods and not (step.writes or step.obstacles)
 
 
 def explain_unknown_needs(unmet: UnmetNeeds) -> list[UndoFinding]:

@@ -29,7 +29,7 @@ from countersign.features.undo.cli.read.presence import (
 )
 from countersign.features.undo.cli.verify.secrets import read_after_pause, verify_old_keys
 from countersign.features.undo.cli.verify.verdict import FindingReason, UndoFinding
-from countersign.features.undo.history.entry import ObjectLocation
+from countersign.features.undo.history.entry import CREATE, ObjectLocation
 from countersign.kube.document import JsonObject, get_owner_uids, get_uid
 
 
@@ -45,6 +45,22 @@ class StepResult(NamedTuple):
     @property
     def is_done(self) -> bool:
         return not self.remaining.obstacles
+
+    def drop_cancelled_changes(self) -> UndoStep:
+        """Returns `remaining` without the changes that only later changes have cancelled.
+
+        If an agent has created an object and deleted it again, nothing is left to do, but nothing
+        is restored either. Neither change counts as undone, so a later `--since` still restores it.
+        """
+        step = self.planned
+        if step.changes and not step.writes and plan_undo_step(step.changes[-1:], step.live).writes:
+            return self.remaining._replace(changes=())  # The latest change is still in effect.
+        created = {change.entry.uid for change in step.changes if change.entry.operation == CREATE}
+        already_gone = created - {get_uid(step.live)}
+        changes = [
+            change for change in self.remaining.changes if change.entry.uid not in already_gone
+        ]
+        return self.remaining._replace(changes=changes)
 
 
 def verify_steps(
