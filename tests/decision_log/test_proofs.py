@@ -286,7 +286,7 @@ def test_reviewer_who_was_written_into_a_deletion_is_unproven_and_stays_on_one_l
     vote, deletion = approve_and_delete(story)
     status, output = verify([vote, {**deletion, "reviewers": ["bob", "carol\nSigned"]}])
     assert status == 0
-    assert output.splitlines()[-1].startswith("  carol\N{REPLACEMENT CHARACTER}Signed: Approve ")
+    assert output.splitlines()[-1].startswith("  carol Signed: Approve ")
 
 
 @pytest.mark.parametrize(

@@ -28,7 +28,14 @@ def test_line_feed_starts_a_line_only_where_several_lines_are_meant():
     out = io.StringIO()
     Terminal(out).print_line("a\nb ", Strong("c\nd"))
     Terminal(out).print_lines("e\nf\x07")
-    assert out.getvalue().splitlines() == ["a\ufffdb c\ufffdd", "e", "f\ufffd"]
+    assert out.getvalue().splitlines() == ["a b c d", "e", "f\ufffd"]
+
+
+@pytest.mark.parametrize("line_break", ["\n", "\r\n", "\n\n", "\n\t", "\n\r  "])
+def test_quoted_error_with_several_lines_reads_as_one(line_break):
+    out = io.StringIO()
+    Terminal(out).print_line(f"Warning: it is forbidden:{line_break}Ask an administrator.")
+    assert out.getvalue() == "Warning: it is forbidden: Ask an administrator.\n"
 
 
 def test_table_columns_fit_their_widest_cell():

@@ -5,6 +5,7 @@ Untrusted text, such as an agent's reason, cannot colour, hide or overwrite othe
 
 import io
 import os
+import re
 import shutil
 import sys
 from contextlib import AbstractContextManager
@@ -12,11 +13,12 @@ from typing import Final, TextIO
 
 from countersign.cli.console.progress import ProgressLine
 from countersign.kube.errors import CountersignError
-from countersign.presentation.printable import sanitize_for_display, sanitize_line
+from countersign.presentation.printable import sanitize_for_display
 from countersign.presentation.text import Alert, Caution, Muted, Strong, Success
 
 _STYLES: Final[dict[type[str], int]] = {Strong: 1, Muted: 2, Alert: 31, Success: 32, Caution: 33}
 """The SGR code (ECMA-48, 8.3.117) for each kind of emphasis."""
+_LINE_BREAK: Final = re.compile(r"\r?\n\s*")
 
 
 class NoTerminalError(CountersignError):
@@ -83,8 +85,8 @@ class Terminal:
         return True
 
     def print_line(self, *parts: str) -> None:
-        """Prints the parts as one line. A line feed in untrusted text cannot start another."""
-        self.print_lines(*(keep_emphasis(part, sanitize_line(part)) for part in parts))
+        """Prints the parts as one line. A line break, as in a quoted error, becomes a space."""
+        self.print_lines(*(keep_emphasis(part, _LINE_BREAK.sub(" ", part)) for part in parts))
 
     def print_lines(self, *parts: str) -> None:
         """Prints parts that may have line feeds, such as a manifest or an error with its remedy.
