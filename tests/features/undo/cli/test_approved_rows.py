@@ -54,9 +54,9 @@ def test_agent_that_only_asked_is_not_named_for_a_persons_deletion(shop, is_reco
         delete(shop, web, "erin")
     else:
         shop.delete(web, by="")
-    deleter = "erin" if is_recorded else "(not recorded)"
+    deleter = "erin" if is_recorded else "unknown (approved by bob)"
     assert list_rows(shop) == ["shop/web"]
-    assert f"{deleter} (approved by bob)" in shop.shown
+    assert f"  {deleter}  " in shop.shown
     shop.undo("shop/web", dry_run=True)
     assert "kiro" not in shop.shown
 

@@ -255,7 +255,7 @@ def test_deleter_of_a_webhook_is_said_to_be_unknown(cluster):
     cluster.create(build("Service", "operator"))
     cluster.delete_cluster_object(cluster.create(build_webhook()))
     name = "validatingwebhookconfigurations/operator"
-    assert (list_rows(cluster), "(not recorded)" in cluster.shown) == ([name], True)
+    assert (list_rows(cluster), "unknown" in cluster.shown) == ([name], True)
     assert "somebody unknown deleted" in cluster.changes(name)
     assert cluster.undo(name, privileged=True) == 0
     assert "somebody unknown deleted" in cluster.shown

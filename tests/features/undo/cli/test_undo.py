@@ -49,7 +49,7 @@ def test_undo_lists_the_restorable_deletions(cluster):
         ["DELETED", "BY", "WHAT", "TIME LEFT", "COMMAND"],
         [
             "23h ago",
-            "(not recorded) (approved by bob)",
+            "unknown (approved by bob)",
             "namespace payments with 2 volumes, 100 GiB",
             "6d",
             f"{get_program_name()} undo payments",

@@ -15,7 +15,7 @@ from countersign.features.undo.cli.listing.open_deletions import is_open, select
 from countersign.features.undo.cli.listing.search import FoundAccidents
 from countersign.features.undo.cli.read.cascades import is_housekeeping
 from countersign.features.undo.cli.read.claims import is_bound
-from countersign.features.undo.cli.read.history import History
+from countersign.features.undo.cli.read.history import History, build_scope
 from countersign.features.undo.cli.read.history_reader import HistoryReader
 from countersign.features.undo.cli.read.live import list_retained_volumes
 from countersign.features.undo.cli.read.records import (
@@ -24,9 +24,10 @@ from countersign.features.undo.cli.read.records import (
     RecordedVolume,
     RecordKind,
 )
-from countersign.features.undo.cli.report.deletions import Unknown, name_deleter
+from countersign.features.undo.cli.report.deletions import Unknown, find_deleting_request
 from countersign.features.undo.cli.select.deletions import list_entries_of_record
-from countersign.features.undo.history.entry import HistoryEntry
+from countersign.features.undo.history.cascades import Cascades
+from countersign.features.undo.history.entry import UNKNOWN_USER, HistoryEntry
 from countersign.features.undo.history.kinds import is_custom_resource_group
 from countersign.kube.document import JsonObject
 
@@ -82,15 +83,22 @@ def list_open_records(
     candidates = []
     seen_volumes: set[str] = set()
     unmarked: dict[str, list[HistoryEntry]] = {}
-    for record in records:
+    deletions = _read_last_attempts(reader, search.history, records)
+    for stored in records:
+        record = stored
+        request = find_deleting_request(record, deletions, volumes.by_name)
+        # If the target went another way, that deletion has the row, and this record only its disks.
+        is_bypassed = record.scope and request and not record.includes(request)
+        if is_bypassed:
+            record = record._replace(scope=None, signers=())
         volume_names = [name for name in record.volume_names if name not in seen_volumes]
         seen_volumes.update(volume_names)
-        if record.is_discarded:
-            continue
-        listed = _build_open_record(search, record, volumes, failed.get(record.name))
-        candidates.append(listed)
         retained = {name: volumes.by_name[name] for name in volume_names if name in volumes.by_name}
         may_have_disk = record.has_released_volume(retained) or (volume_names and volumes.error)
+        if record.is_discarded or (is_bypassed and not may_have_disk):
+            continue
+        listed = _build_open_record(search, record, request, volumes, failed.get(record.name))
+        candidates.append(listed)
         if _has_undo_begun(search.history, record, listed.target) and not may_have_disk:
             unmarked[record.name] = _list_unmarked(search.history, listed, latest_uids)
     # An object may be back without a mark. Check each one, as if it were a cascade of its own.
@@ -105,21 +113,31 @@ def list_open_records(
     return open_records
 
 
+def _read_last_attempts(
+    reader: HistoryReader, history: History, records: Sequence[DeletionRecord]
+) -> Mapping[str, HistoryEntry]:
+    """Returns the last attempt to delete each object, also in the namespaces of own work."""
+    own_work = [record for record in records if record.kind is RecordKind.OWN_WORK]
+    if own_work:
+        history = reader.widen(history, build_scope(record.target.namespace for record in own_work))
+    return Cascades(history.list_entries(history.scope)).deletions
+
+
 def _build_open_record(
     search: FoundAccidents,
     record: DeletionRecord,
+    request: HistoryEntry | None,
     volumes: RetainedVolumes,
     failure: FailedRead | None,
 ) -> OpenRecord:
     entries = [] if search.history.denial else list_entries_of_record(search.history, record)
     attempts = [entry for entry in entries if entry.uid == record.target_uid]
     target = max(attempts, key=lambda entry: entry.at, default=None)
-    last_attempt = search.cascades.deletions.get(record.target_uid)  # It may be a person's.
     effects = [entry for entry in search.cascades.expand(entries) if entry.always]
     if record.volumes and volumes.error:
         failure = failure or FailedRead("its volumes", volumes.error)
     unknown = Unknown(failure.subject, failure.error.is_forbidden) if failure else None
-    shown = record.volumes
+    shown = () if record.is_unused else record.volumes
     # Hide bound volumes. Either an undo has restored them, or the target is a custom resource,
     # whose record also lists the PVCs that its operator may never delete.
     if record.is_undone or is_custom_resource_group(record.target.group):
@@ -127,7 +145,7 @@ def _build_open_record(
     return OpenRecord(
         record=record,
         target=target,
-        deleter=name_deleter(record, [*entries, last_attempt] if last_attempt else entries),
+        deleter=request.username if request else UNKNOWN_USER,
         deletions=[*entries, *effects],
         volumes=shown,
         is_partly_restored=False,

@@ -73,7 +73,7 @@ from countersign.features.undo.history.helm_storage import parse_revision_name
 from countersign.features.undo.history.kinds import CLAIMS, DEFINITIONS
 from countersign.kube.document import JsonObject
 from countersign.kube.times import render_time
-from countersign.kube.words import format_truncated_list
+from countersign.kube.words import format_count, format_truncated_list
 from countersign.presentation.text import Caution
 
 _MAX_ACCIDENTS: Final = 30
@@ -156,9 +156,6 @@ def _add_records(
         rows.append(row._replace(volumes=released, until=until))
     uncovered = [listed for listed in records if listed.record.name not in covered]
     record_rows = _build_record_rows(facts, history, uncovered, volumes)
-    # An accident may repeat a record's row, if somebody else deleted the target of the approval.
-    commands = {row.arguments for row in record_rows}
-    rows = [row for row in rows if row.arguments not in commands]
     return sorted([*rows, *record_rows], key=lambda row: row.at, reverse=True)
 
 
@@ -314,13 +311,18 @@ def _build_record_rows(
         used_arguments.add(arguments)
         deleted_at = find_deletion_time(record, listed.deletions, volumes)
         users = [listed.deleter, *(root.username for root in listed.reactions)]
+        subject = _describe_object(record.target)
+        others = _count_other_objects(history, listed.deletions, record.target)
+        if record.is_unused:  # The namespace itself has outlived this approval.
+            subject = f"{format_count(others, 'object')} in {subject}"
+            others = 0
         rows.append(
             DeletionRow(
                 at=deleted_at or record.approved,
                 is_time_exact=deleted_at is not None,
                 users=list(dict.fromkeys(users)),
-                subject=_describe_object(record.target),
-                other_objects=_count_other_objects(history, listed.deletions, record.target),
+                subject=subject,
+                other_objects=others,
                 volumes=listed.volumes,
                 until=record.until,
                 arguments=arguments,
@@ -413,5 +415,6 @@ def _means_record(facts: NameFacts, meaning: Meaning, record: DeletionRecord) ->
     """Whether a name with this meaning selects the record's deletion."""
     deletion = facts.cascades.deletions.get(record.target_uid)
     if isinstance(meaning, DeletionInHistory) and deletion:
-        return _means_deletions(facts, meaning, [deletion])
-    return record in _list_meant_records(meaning)
+        is_own = not record.scope or record.includes(deletion)
+        return is_own and _means_deletions(facts, meaning, [deletion])
+    return any(meant.name == record.name for meant in _list_meant_records(meaning))

@@ -13,15 +13,14 @@ from countersign.cli.console.layout import print_table
 from countersign.cli.console.printed_commands import format_command
 from countersign.cli.console.terminal import Terminal
 from countersign.features.undo.cli.read.claims import get_release_time
-from countersign.features.undo.cli.read.records import DeletionRecord, RecordedVolume, RecordKind
-from countersign.features.undo.history.entry import DELETE, HistoryEntry, ObjectLocation
+from countersign.features.undo.cli.read.records import DeletionRecord, RecordedVolume
+from countersign.features.undo.history.entry import HistoryEntry, ObjectLocation
 from countersign.features.undo.volumes.record import UNKNOWN_REQUESTER
-from countersign.kube.document import JsonObject
+from countersign.kube.document import JsonObject, get_string
 from countersign.kube.words import format_count, format_truncated_list
 from countersign.presentation.change_requests import format_short_duration
 from countersign.presentation.recoverability import format_size
 
-NOT_RECORDED: Final = "(not recorded)"
 _MAX_USERS: Final = 2
 
 
@@ -85,7 +84,7 @@ def print_deletion_list(
 
 
 def _describe_users(row: DeletionRow) -> str:
-    users = format_truncated_list([user or NOT_RECORDED for user in row.users], _MAX_USERS)
+    users = format_truncated_list([user or UNKNOWN_REQUESTER for user in row.users], _MAX_USERS)
     if row.approvers:
         return f"{users} (approved by {', '.join(row.approvers)})"
     return users
@@ -117,18 +116,27 @@ def describe_approvers(record: DeletionRecord) -> str:
     return "no approval was needed"
 
 
-def name_deleter(record: DeletionRecord, entries: Iterable[HistoryEntry]) -> str:
-    """Returns who carried out the record's deletion, or else NOT_RECORDED.
+def find_deleting_request(
+    record: DeletionRecord, deletions: Mapping[str, HistoryEntry], volumes: Mapping[str, JsonObject]
+) -> HistoryEntry | None:
+    """Returns the request that deleted the record's target, or None if the history lacks it.
 
-    The requester of an approval may only have asked, so there the history's `entries` decide. If a
-    namespace was only emptied, its objects' entries do.
+    A record's requester may only have asked, or have created the target. So `deletions` decide: the
+    last attempt for each UID, since earlier ones were denied. If Kubernetes removed the target, the
+    deletion of its owner or namespace counts. If a namespace was only emptied, its objects' does.
     """
-    if record.kind is not RecordKind.APPROVED:
-        return NOT_RECORDED if record.requester == UNKNOWN_REQUESTER else record.requester
-    deletions = [entry for entry in entries if entry.operation == DELETE and entry.author]
-    of_target = [entry for entry in deletions if entry.uid == record.target_uid]
-    candidates = of_target or list(filter(record.includes, deletions))
-    return max(candidates, key=lambda entry: entry.at).username if candidates else NOT_RECORDED
+    causes = [record.target_uid, *record.owners, get_string(record.namespace_metadata, "uid")]
+    gone_at = find_deletion_time(record, (), volumes)
+    if target := deletions.get(record.target_uid):
+        causes += [*target.owners, target.namespace_uid]
+        gone_at = target.at
+    requests = [deletions[uid] for uid in causes if uid in deletions]
+    if gone_at:  # A later request cannot be the cause. A volume's time has only whole seconds.
+        requests = [entry for entry in requests if entry.at.replace(microsecond=0) <= gone_at]
+    if record.is_namespace and not any(map(record.includes, requests)):
+        contents = filter(record.includes, reversed(list(deletions.values())))
+        requests = [entry for entry in contents if not entry.terminating] + requests
+    return next((entry for entry in requests if entry.author), None)
 
 
 def find_deletion_time(

@@ -21,12 +21,13 @@ from countersign.features.undo.cli.report.approvers import describe_who_approved
 from countersign.features.undo.cli.report.deletions import (
     describe_approvers,
     describe_time_since_deletion,
+    find_deleting_request,
     format_volume_count_and_size,
     format_volume_lines,
-    name_deleter,
 )
 from countersign.features.undo.cli.report.values import describe_values, suggest_diffs
 from countersign.features.undo.cli.select.selection import Selection, SelectionKind
+from countersign.features.undo.history.cascades import Cascades
 from countersign.features.undo.history.entry import ObjectLocation
 from countersign.features.undo.history.manifests import describe_role_binding
 from countersign.kube.document import JsonObject, get_string
@@ -196,7 +197,9 @@ def _summarize(selection: Selection, plan: Plan, details: PlanDetails) -> Iterat
     if selection.kind is not SelectionKind.DISKS:
         entries = [change.entry for change in plan.changes]
         age = describe_time_since_deletion(record, entries, details.volumes, details.now)
-        yield make_titled_fact("Deleted", f"{age} by {name_deleter(record, entries)}")
+        cascades = Cascades(plan.history.list_entries(plan.history.scope))
+        request = find_deleting_request(record, cascades.deletions, details.volumes)
+        yield make_titled_fact("Deleted", f"{age} by {request.username}" if request else age)
         yield make_titled_fact("Approved by", describe_approvers(record))
     contents = [step for step in plan.steps if not _find_separate_deleter(step, selection)]
     lines = _list_contents(selection.records, contents)

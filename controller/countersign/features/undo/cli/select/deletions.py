@@ -22,7 +22,7 @@ from countersign.features.undo.cli.read.records import (
     read_volumes_of,
     try_reading_targets,
 )
-from countersign.features.undo.history.entry import DELETE, HistoryEntry
+from countersign.features.undo.history.entry import CONTROLLERS, DELETE, HistoryEntry
 from countersign.features.undo.history.evidence import RecordedChange
 from countersign.features.undo.history.kinds import CLAIMS, would_creation_start_backup_or_job
 from countersign.features.undo.history.manifests import drop_status_conditions_set_since
@@ -148,9 +148,9 @@ def try_selecting_executed(
     """Returns the records of executed deletions, and the reads that failed.
 
     A record is in doubt if its target is still alive, or outlived its approval (`is_unused`). It
-    still counts as executed if one of its volumes is released, or if a read fails. An approval to
-    delete a namespace also allows deleting its objects one by one, so it counts once one of them is
-    gone. `history` must cover the namespaces that are targets.
+    still counts as executed if a read fails, or if a volume that it still retains is released. An
+    approval to delete a namespace also allows deleting its objects one by one, so it counts once
+    one of them is gone. `history` must cover the namespaces that are targets.
     """
     # The record of a released volume needs no check: it exists because its PVC was deleted.
     to_check = [record for record in records if record.kind is not RecordKind.RELEASED]
@@ -168,7 +168,7 @@ def try_selecting_executed(
                 failed[record.name] = FailedRead("its volumes", error)
     never_made = set()
     for record in doubtful:
-        if record.name in failed or record.has_released_volume(volumes):
+        if record.name in failed or (record.has_released_volume(volumes) and not record.is_unused):
             continue
         if record.is_namespace:
             try:
@@ -176,7 +176,8 @@ def try_selecting_executed(
             except KubectlError as error:
                 failed[record.name] = FailedRead("its copies", error)
                 continue
-            if _has_removed_any_object(cluster, changes):
+            requested = [change for change in changes if change.entry.username not in CONTROLLERS]
+            if _has_removed_any_object(cluster, requested):
                 continue
         never_made.add(record.name)
     return ExecutedRecords([record for record in records if record.name not in never_made], failed)

@@ -123,7 +123,10 @@ def decide_name(
     if executed := [record for record in named if record.name in facts.executed_record_names]:
         if executed[0].is_discarded:
             return UnusableName(explain_discarded(executed[0].target_description))
-        return DeletionWithRecord(executed[0], executed[1:])
+        # One object is deleted only once, but a namespace may have been emptied before.
+        uid = executed[0].target_uid
+        older = [record for record in executed[1:] if record.target_uid != uid or record.is_unused]
+        return DeletionWithRecord(executed[0], older)
     # 5. An unused approval.
     for unused in named:
         if unused.is_namespace:
