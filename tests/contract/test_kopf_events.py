@@ -3,6 +3,7 @@
 import asyncio
 from collections.abc import Collection
 
+import kopf
 import pytest
 
 from countersign.api.protected_kinds import CONFIG_KINDS
@@ -37,6 +38,19 @@ def _build_api_resource(plural, kind):
         "namespaced": False,
         "verbs": ["get", "list", "watch"],
     }
+
+
+@pytest.fixture(autouse=True)
+def close_connections(monkeypatch):
+    """kopf would close its event loop while its TLS connections still wait for the server's end."""
+    run = kopf.run
+
+    def run_and_linger(**options):
+        with asyncio.Runner() as runner:
+            run(loop=runner.get_loop(), **options)
+            runner.run(asyncio.sleep(0.2))
+
+    monkeypatch.setattr(kopf, "run", run_and_linger)
 
 
 @pytest.fixture
