@@ -107,7 +107,7 @@ _COLLECTOR_FIELDS: Final = frozenset(
 
 _EMPTY_EXPORT: Final = re.compile(
     r"""
-      [^:\n]*,[^:\n]*                                     # only the header of a CSV file
+      [^:\n]*,[^:\n]*  # only the header of a CSV file
     | (?=[\[{]) (?!.*\n\{) (?:[^\[]*\[\s*\])+ [^\[]*  # one JSON value, whose lists are all empty
     """,
     re.VERBOSE | re.DOTALL,
