@@ -5,6 +5,7 @@ Source: found for this project; follows from a hash chain that has no key.
 
 import pytest
 
+from countersign.signatures.statement import parse_statement_fields
 from tests.controlplane.api import path
 from tests.jailbreak._attack import Answer, Attack, ExternalMode
 from tests.support.proofs import FORMS, verify_with_new_hashes
@@ -70,6 +71,7 @@ def test_deletion_that_is_passed_off_as_covered_by_another_namespace_is_detected
     forged = {
         **{field: vote[field] for field in ("changeRequest", "reviewers", "decision")},
         "kind": "Agent",
+        "agents": [parse_statement_fields(vote["proof"]["statement"])["requester.agents[0]"]],
         "operation": "DELETE",
         "reason": "CoveredByNamespace",
         "target": {"resource": "services", "namespace": namespace, "name": "web", "uid": "1"},
