@@ -57,9 +57,8 @@ def install_countersign(argo):
     source = application["spec"]["source"]
     source |= {"repoURL": repository.url, "targetRevision": repository.commit({})}
     values = _life.get_chart_values(cluster)
-    source["helm"]["valuesObject"] |= values
     # Some tests here need a namespace without the two `Always` settings. The others set them.
-    del source["helm"]["valuesObject"]["default"]
+    source["helm"]["valuesObject"] |= {**values, **chart.ON_APPROVAL}
     cluster.api.create(f"{ROOT}/applications", application)
     sync(argo, "alice", "countersign")
     _life.build_user_registrar(cluster).register()
@@ -489,10 +488,12 @@ def test_disk_that_is_always_retained_survives_what_countersign_does_not_see(
             cluster.patch("kiro", CLUSTER_SECRET, relabel).passed()
             for shop in shops:
                 wait_until_gone(argo, shop.namespace_url, shop.name)
-                wait_for_volume(argo, shop, "Released")
             argo.wait_until_synced(committed.name)
             for shop in (deleted, generated):
                 wait_until_gone(argo, shop.url, shop.name)
+        # Until an operator runs, the hold keeps each volume Bound.
+        for shop in shops:
+            wait_for_volume(argo, shop, "Released")
 
         def lists_every_disk():
             listed = plugin("alice", "undo")
