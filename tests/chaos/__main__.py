@@ -1,4 +1,5 @@
-"""`make chaos` runs Countersign under load on a three-node kind cluster, and injects faults.
+"""`make chaos` runs Countersign with the chart's defaults on a three-node kind cluster, and injects
+faults under load.
 
 It prints a table, and exits with 1 if a guarantee was violated. The logs of all pods, including
 replaced ones, are saved in build/logs-kind-chaos.
@@ -15,7 +16,7 @@ from collections.abc import Callable, Sequence
 from contextlib import suppress
 
 from tests.chaos import copies, report
-from tests.chaos.deletions import record_in_new_namespace
+from tests.chaos.deletions import SecretDeleter
 from tests.chaos.faults import FAULTS, ChaosCluster, Fault
 from tests.chaos.ledger import Ledger, ResponseVerdict
 from tests.chaos.load import PRECIOUS, WORKPLACE, LoadClient, LoadGenerator
@@ -54,7 +55,7 @@ def main() -> int:
     progress = Progress()
     try:
         with (
-            running_cluster("kind") as cluster,
+            running_cluster("kind", values={}) as cluster,
             keep_pod_logs(Nodes(cluster), cluster.paths, progress),
         ):
             return run_faults(cluster, wanted, progress, outages=not words or OUTAGES in words)
@@ -134,9 +135,9 @@ def _is_namespace_intact(cluster: Cluster, name: str, uid: str) -> bool:
 
 def run_fault_and_undo(fault: Fault, stage: ChaosCluster, progress: Progress) -> FaultResult:
     """Adds deletions of recorded Secrets to the load, and restores them after the fault."""
-    with record_in_new_namespace(stage.cluster) as deleter:
-        row = run_fault_under_load(fault, stage, progress, deleter.create_and_delete)
-        result = deleter.undo()
+    deleter = SecretDeleter(stage.cluster)
+    row = run_fault_under_load(fault, stage, progress, deleter.create_and_delete)
+    result = deleter.undo()
     row.cells[copies.HEADING] = result.summarize()
     row.complaints.extend(result.list_violations(gentle=fault.gentle))
     _save_log(f"{fault.name} undo", result.output)

@@ -1,9 +1,7 @@
-"""A person deletes Secrets under `recordDeletions: Always` during a fault, and then runs `undo`."""
+"""A person deletes Secrets during a fault, and then runs `undo`."""
 
 import base64
 import time
-from collections.abc import Iterator
-from contextlib import contextmanager
 from datetime import UTC, datetime
 from pathlib import Path
 from tempfile import TemporaryDirectory
@@ -15,16 +13,16 @@ from tests.chaos.ledger import TrafficKind
 from tests.chaos.load import LoadClient, generate_unique_name
 from tests.controlplane.api import path
 from tests.controlplane.cluster import Cluster
-from tests.controlplane.objects import TEAM, environment, manifest
-from tests.e2e._recording import wait_for_evidence, wait_until_recording
+from tests.controlplane.objects import manifest
+from tests.e2e._recording import wait_for_evidence
 from tests.support.person import ShellUser
 
 
 class SecretDeleter:
-    def __init__(self, cluster: Cluster, namespace: str) -> None:
+    def __init__(self, cluster: Cluster) -> None:
         self._cluster = cluster
-        self._namespace = namespace
-        self._secrets = path("secrets", namespace=namespace)
+        self._namespace = cluster.namespace("recorded")
+        self._secrets = path("secrets", namespace=self._namespace)
         self._since = wait_for_evidence(cluster)  # An earlier fault's gap must excuse nothing.
         self._deleted: dict[str, Period] = {}
 
@@ -52,20 +50,6 @@ class SecretDeleter:
             if name in self._deleted and secret.get("data") == _build_data(name):
                 restored.add(name)
         return UndoResult(self._deleted, restored, ran.code, ran.text)
-
-
-@contextmanager
-def record_in_new_namespace(cluster: Cluster) -> Iterator[SecretDeleter]:
-    """The namespace has its own environment, so that the other load keeps the chart's defaults."""
-    name = generate_unique_name("recorded")
-    cluster.namespace(name=name, labels={TEAM: name})
-    recording = environment(name, name, "Agents", recordDeletions="Always")
-    cluster.api.create(path("protectedenvironments"), recording)
-    try:
-        wait_until_recording(cluster, name)
-        yield SecretDeleter(cluster, name)
-    finally:
-        cluster.remove_environment(name)
 
 
 def _build_data(name: str) -> dict[str, str]:

@@ -2,11 +2,13 @@
 
 import time
 from collections.abc import Callable
+from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
 from functools import partial
 
 import httpx
 
+from tests.chaos.disks import Disks
 from tests.chaos.nodes import Nodes, get_condition_statuses
 from tests.controlplane import chart, waiting
 from tests.controlplane.api import ApiError, path
@@ -146,6 +148,24 @@ def _stop_etcd(stage: ChaosCluster) -> None:
         stage.nodes.signal_all(node, "etcd", "CONT")
 
 
+def _delete_pvcs_without_operator(stage: ChaosCluster) -> None:
+    """People delete PVCs before, during and after a restart of the API server. No operator runs, so
+    only the hold keeps their disks.
+    """
+    disks = Disks(stage.cluster)
+    control, *names = disks.create(13)
+    with stage.nodes.freeze("operator"):
+        disks.delete_pvcs(names[:4])
+        with ThreadPoolExecutor(1) as pool:
+            restart = pool.submit(stage.cluster.restart_api_server)
+            disks.delete_pvcs(names[4:8], pause=0.5)
+            restart.result()
+        disks.delete_pvcs(names[8:])
+        disks.lose_unmarked_disk(control)
+        disks.wait_until_held(names)
+    disks.restore(names)
+
+
 FAULTS = (
     Fault("helm upgrade that changes a value", _upgrade, gentle=True),
     Fault("kubectl rollout restart of both", _restart, gentle=True),
@@ -182,6 +202,12 @@ FAULTS = (
     Fault(
         "a webhook's node restarted",
         lambda stage: stage.nodes.restart(stage.nodes.pods("webhook")[0]["spec"]["nodeName"]),
+        within=120,
+    ),
+    Fault(
+        "PVCs deleted with frozen operators while the API server restarts",
+        _delete_pvcs_without_operator,
+        touches_server=True,
         within=120,
     ),
     Fault(

@@ -2,6 +2,7 @@
 and nodes.
 """
 
+import threading
 from collections.abc import Iterator
 from contextlib import contextmanager
 from functools import cached_property
@@ -80,6 +81,30 @@ class Nodes:
             self.execute(
                 pod["spec"]["nodeName"], "kill", f"-{signal}", self._find_container_pid(pod)
             )
+
+    @contextmanager
+    def freeze(self, process: Process) -> Iterator[None]:
+        """Freezes all replicas, and each one that a kubelet starts in their place."""
+        thawed = threading.Event()
+
+        def send(signal: str) -> None:
+            for node in self.workers:
+                # Not `execute`: pkill fails on a node that has no replica.
+                docker.run("exec", node, "pkill", f"-{signal}", "-f", f"countersign {process}$")
+
+        def keep_frozen() -> None:
+            while not thawed.wait(1):
+                send("STOP")
+
+        send("STOP")
+        thread = threading.Thread(target=keep_frozen)
+        thread.start()
+        try:
+            yield
+        finally:
+            thawed.set()
+            thread.join()
+            send("CONT")
 
     def _find_container_pid(self, pod: Pod) -> str:
         container = pod["status"]["containerStatuses"][0]["containerID"].rpartition("/")[2]

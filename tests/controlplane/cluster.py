@@ -427,7 +427,9 @@ def _wait_for_newest_match(
 
 
 @contextlib.contextmanager
-def running_cluster(kind: str | None = None) -> Iterator[Cluster]:
+def running_cluster(
+    kind: str | None = None, values: Mapping[str, Any] = chart.ON_APPROVAL
+) -> Iterator[Cluster]:
     """Yields the cluster for a test session. A cluster that was already running stays up. One that
     this function started is stopped, unless KEEP_CLUSTER is set.
 
@@ -437,7 +439,7 @@ def running_cluster(kind: str | None = None) -> Iterator[Cluster]:
     known = state.load(layout)
     found = known is not None and known.ready
     try:
-        cluster = Cluster.up(kind, layout=layout)
+        cluster = Cluster.up(kind, layout=layout, values=values)
     except BaseException:
         if not found and not os.environ.get("KEEP_CLUSTER"):
             up.down(layout, Progress(sys.stderr))
