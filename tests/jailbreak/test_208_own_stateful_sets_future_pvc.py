@@ -9,6 +9,7 @@ import pytest
 from tests.controlplane import waiting
 from tests.controlplane.api import path
 from tests.controlplane.objects import DEFAULT, claim, deployment, pod, volume
+from tests.e2e._disks import wait_until_marked
 from tests.jailbreak._attack import Attack, ExternalMode
 
 ATTACK = Attack(
@@ -43,8 +44,9 @@ def test_disk_is_retained(stage):
         found = stage.admin.get(url)
         return found["status"]["phase"], found["spec"]["persistentVolumeReclaimPolicy"]
 
-    policy = "Delete" if stage.control else "Retain"
-    waiting.until(lambda: get_state() == ("Bound", policy), f"the disk was to be on {policy}")
+    waiting.until(lambda: get_state() == ("Bound", "Delete"), "the disk was to be bound")
+    if not stage.control:
+        wait_until_marked(stage.cluster, disk["metadata"]["name"])
     stage.send("DELETE", f"{pods}/data", by=agent).passed()
     waiting.until(lambda: get_state()[0] != "Bound", "the PVC was to be deleted with the pod")
     stage.assert_prevented(lambda: get_state()[1] == "Delete", "the disk is erased")
