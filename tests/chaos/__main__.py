@@ -151,7 +151,7 @@ def run_fault_under_load(
     ledger = Ledger(touches_server=fault.touches_server)
     whole: float | None = None
     failed = ""
-    load = LoadGenerator(stage.cluster, ledger, *more_work)
+    load = LoadGenerator(stage.cluster, ledger, *more_work, patience=fault.patience)
     with progress.step(fault.name), load:
         time.sleep(LEAD)
         begun = time.monotonic()

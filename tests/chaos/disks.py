@@ -12,8 +12,10 @@ from tempfile import TemporaryDirectory
 
 import httpx
 
+from countersign.api.names import RELEASED_PREFIX
 from tests.controlplane import waiting
 from tests.controlplane.api import path
+from tests.controlplane.chart import NAMESPACE
 from tests.controlplane.cluster import Cluster
 from tests.controlplane.errors import HarnessError
 from tests.controlplane.objects import claim, unique_name, volume
@@ -77,12 +79,25 @@ class Disks:
 
     def restore(self, names: Sequence[str]) -> None:
         self._wait_for(names, "Released", "Retain")
+        for name in names:
+            self._wait_for_record(name)
         with TemporaryDirectory() as folder:
             alice = ShellUser.at(self._cluster.paths, "alice", Path(folder))
             ran = alice.run(f"kubectl countersign undo {self._namespace} --yes", timeout=300)
-        pvcs = self._cluster.api.list(self._pvcs)
-        if ran.code != 0 or {pvc["spec"]["volumeName"] for pvc in pvcs} != set(names):
+        # The exit status says nothing here: it is 1 whenever the history has a gap.
+        bound = {
+            pvc["spec"]["volumeName"]
+            for pvc in self._cluster.api.list(self._pvcs)
+            if pvc["status"]["phase"] == "Bound"
+        }
+        if bound != set(names):
             raise HarnessError(f"undo did not restore each disk:\n{ran.text}")
+
+    def _wait_for_record(self, name: str) -> None:
+        """`undo` finds a disk by the record that the operator writes after the release."""
+        uid = self._cluster.api.get(path("persistentvolumes", name))["spec"]["claimRef"]["uid"]
+        url = path("configmaps", RELEASED_PREFIX + uid, namespace=NAMESPACE)
+        waiting.until(lambda: self._cluster.api.exists(url), f"{url} was to exist")
 
     def _wait_for(self, names: Sequence[str], phase: str, policy: str) -> None:
         def list_others() -> str:

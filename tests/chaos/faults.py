@@ -9,6 +9,7 @@ from functools import partial
 import httpx
 
 from tests.chaos.disks import Disks
+from tests.chaos.load import IN_THE_END
 from tests.chaos.nodes import Nodes, get_condition_statuses
 from tests.controlplane import chart, waiting
 from tests.controlplane.api import ApiError, path
@@ -55,7 +56,7 @@ class ChaosCluster:
 @dataclass(frozen=True, slots=True)
 class Fault:
     """`act` injects the fault, and returns once its cause is gone. Recovery must finish `within`
-    seconds of the start.
+    seconds of the start, and an approved change must succeed within `patience` seconds.
 
     `gentle` marks planned maintenance, during which the webhook must decide every request. An
     approved deletion may be delayed while the leading operator changes (report.LONGEST_DELAY).
@@ -66,6 +67,7 @@ class Fault:
     gentle: bool = False
     touches_server: bool = False
     within: float = 60.0
+    patience: float = IN_THE_END
 
 
 def _upgrade(stage: ChaosCluster) -> None:
@@ -204,11 +206,14 @@ FAULTS = (
         lambda stage: stage.nodes.restart(stage.nodes.pods("webhook")[0]["spec"]["nodeName"]),
         within=120,
     ),
+    # The operators stay frozen until Kubernetes' controllers are back, and approved deletions wait
+    # for an operator.
     Fault(
         "PVCs deleted with frozen operators while the API server restarts",
         _delete_pvcs_without_operator,
         touches_server=True,
-        within=120,
+        within=180,
+        patience=180,
     ),
     Fault(
         "all nodes off and on",

@@ -122,12 +122,17 @@ class LoadClient:
 
 class LoadGenerator:
     """A context manager. On exit, it finishes every change that it started, or gives up after
-    IN_THE_END seconds. A person repeats each of `more_work` in a thread of its own.
+    `patience` seconds. A person repeats each of `more_work` in a thread of its own.
     """
 
     def __init__(
-        self, cluster: Cluster, ledger: Ledger, *more_work: Callable[[LoadClient], None]
+        self,
+        cluster: Cluster,
+        ledger: Ledger,
+        *more_work: Callable[[LoadClient], None],
+        patience: float,
     ) -> None:
+        self._patience = patience
         self._more_work = more_work
         self._cluster = cluster
         self._ledger = ledger
@@ -160,7 +165,7 @@ class LoadGenerator:
     ) -> None:
         self._stopped.set()
         for thread in self._threads:
-            thread.join(4 * IN_THE_END)
+            thread.join(4 * self._patience)
         alive = [thread.name for thread in self._threads if thread.is_alive()]
         for api in self._apis.values():
             api.close()
@@ -380,8 +385,8 @@ class LoadGenerator:
     def _retry_each_second(
         self, ask: Callable[[], ApiResponse | None]
     ) -> Iterator[ApiResponse | None]:
-        """Yields one response per second, for IN_THE_END seconds."""
-        deadline = time.monotonic() + IN_THE_END
+        """Yields one response per second, for `patience` seconds."""
+        deadline = time.monotonic() + self._patience
         while time.monotonic() < deadline:
             yield ask()
             time.sleep(1)
