@@ -30,6 +30,8 @@ UNWELCOME = {
     *("cc", "gcc", "g++", "cpp", "clang", "tcc", "as", "ld", "make", "go", "rustc"),
     *("apt", "apt-get", "dpkg", "pip", "pip3", "curl", "wget", "git", "su", "mount"),
 }
+# The Debian packages of some libraries.
+DEBIAN_PACKAGES = {"libc.so.6": "libc6", "libssl.so.3": "libssl3", "libgcc_s.so.1": "libgcc-s1"}
 # Files that Docker adds to every container.
 OF_DOCKER = (
     ".dockerenv",
@@ -119,7 +121,11 @@ def test_image_files_are_root_owned_read_only_and_not_setuid(files: list[tarfile
 def test_image_includes_package_metadata_for_scanners(files: list[tarfile.TarInfo]) -> None:
     """Scanners find Debian packages in dpkg's status files, and Python packages in their metadata."""
     names = {file.name for file in files}
-    assert {f"var/lib/dpkg/status.d/{package}" for package in ("libc6", "libssl3")} <= names
+    # A base image may have its own OpenSSL in /usr/local, which is no Debian package.
+    from_debian = {Path(name).name for name in names if not name.startswith(("usr/local/", "app/"))}
+    packages = {DEBIAN_PACKAGES[library] for library in from_debian & DEBIAN_PACKAGES.keys()}
+    assert "libc6" in packages
+    assert {f"var/lib/dpkg/status.d/{package}" for package in packages} <= names
     locked = [
         line.partition("==")[0]
         for line in (ROOT / "requirements.lock").read_text().splitlines()
