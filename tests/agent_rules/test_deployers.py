@@ -304,6 +304,30 @@ def test_resuming_a_kustomization_requires_approval_unless_the_agent_suspended_i
     assert resume_kustomization(harness, 6).reason is Reason.APPROVED
 
 
+@pytest.mark.parametrize(
+    ("plural", "running", "suspended", "forbidden"),
+    [
+        ("kustomizations", {}, {"suspend": True}, {"path": "./empty"}),
+        (
+            "kustomizations",
+            {"serviceAccountName": "weak"},
+            {"serviceAccountName": "weak", "suspend": True},
+            {"serviceAccountName": "cleaner"},
+        ),
+        ("applications", {"syncPolicy": {"automated": {}}}, {}, {"project": "other"}),
+    ],
+)
+def test_denied_suspension_does_not_let_the_agent_resume_what_a_person_then_suspends(
+    harness, plural, running, suspended, forbidden
+):
+    attempt = build_generation(2, **suspended | forbidden)
+    harness.send_review("UPDATE", plural, build_generation(1, **running), attempt, KIRO)
+    resumed = send_write(
+        harness, plural, build_generation(2, **suspended), build_generation(3, **running)
+    )
+    assert resumed.reason is Reason.PENDING
+
+
 @pytest.mark.parametrize("flag", ["prune", "allowEmpty"])
 def test_turning_automated_sync_on_with_pruning_always_requires_approval(harness, flag):
     """It does so even if the agent itself turned automated sync off."""

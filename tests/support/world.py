@@ -345,14 +345,14 @@ class MemoryApi:
         self._record_call("POST", path, timeout)
         if answer := self.answers.get(path.rpartition("/")[2]):
             return answer(body)
+        where = f"{path.removesuffix('?dryRun=All')}/{body['metadata'].get('name')}"
+        if where in self.objects:
+            raise ConflictError(409, f"{where} already exists", "AlreadyExists")
         if path.endswith("?dryRun=All"):
             document = _copy(body)
             self.policy(path, document)
             document["metadata"]["uid"] = "of-a-dry-run"
             return document
-        where = f"{path}/{body['metadata']['name']}"
-        if where in self.objects:
-            raise ConflictError(409, f"{where} already exists", "AlreadyExists")
         return self._store(where, _copy(body))
 
     async def replace(self, path: str, body: JsonObject, *, timeout: float = 10) -> JsonObject:

@@ -119,6 +119,7 @@ def build_webhook_services(settings: Settings, adapters: WebhookAdapters) -> Web
         settings,
         api,
         dependencies,
+        AdmissionPipeline(dependencies, decider, agent_rules, write_access, recent_approvals),
         decider,
         write_access,
         adapters.metrics,

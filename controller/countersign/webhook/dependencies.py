@@ -39,9 +39,9 @@ class DeletionRecorder(Protocol):
     async def record_decided_write(
         self, request: Request, allow: AdmissionAnswer
     ) -> AdmissionAnswer:
-        """Record a write that is about to be allowed, unless the history's own webhook does.
+        """Record a deletion, `exec` or `attach` that is about to be allowed.
 
-        An approved deletion is left to `record_approved_deletion`.
+        An approved deletion is left to `record_approved_deletion`, and other writes to /history.
 
         Return `allow`, or a denial if the write needs a copy and gets none. Raises
         CannotDecideError.

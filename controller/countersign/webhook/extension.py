@@ -12,6 +12,7 @@ from countersign.kube.api import Api, Clock
 from countersign.webhook.decider import ChangeDecider
 from countersign.webhook.dependencies import DeletionRecorder, WebhookDependencies
 from countersign.webhook.metrics import PrometheusMetrics
+from countersign.webhook.review import AdmissionPipeline
 from countersign.webhook.write_access import WriteAccessCheck
 
 
@@ -22,6 +23,8 @@ class WebhookContext:
     settings: Settings
     api: Api
     dependencies: WebhookDependencies
+    pipeline: AdmissionPipeline
+    """Decides like /validate and /rules, but without the history."""
     decider: ChangeDecider
     write_access: WriteAccessCheck
     metrics: PrometheusMetrics

@@ -7,7 +7,7 @@
 3. Before an allow, decide again from a live read (invariant 6).
 4. Build the answer. If the change lacks approval, open its change request (denials.py). If the
    data of a deletion must be retained, allow it only once that is done (allows.py).
-5. Let the history copy what an allowed write destroys. If it cannot, the write may still be denied.
+5. Let the history record an allowed deletion or `exec`. If it cannot, a deletion may still be denied.
 6. Record the decision in the decision log (invariant 11).
 
 The history is the store from which `undo` restores objects (features/undo/history). An approved
@@ -93,7 +93,7 @@ class AdmissionPipeline:
         """
         started = self._dependencies.clock.monotonic()
         admission = Admission(request, deadline, self._dependencies)
-        answer = await self._fail_closed(admission, rules=rules)  # Steps 1 to 5
+        answer = await self.decide(admission, rules=rules)  # Steps 1 to 5
         return self._record(admission, answer, started)  # Step 6
 
     def deny_oversized_request(self, header: Request) -> AdmissionAnswer | None:
@@ -116,13 +116,13 @@ class AdmissionPipeline:
         now = self._dependencies.clock.monotonic()
         return self._record(Admission(header, now, self._dependencies), answer, now)
 
-    async def _fail_closed(self, admission: Admission, *, rules: bool) -> AdmissionAnswer:
+    async def decide(self, admission: Admission, *, rules: bool) -> AdmissionAnswer:
         """Run steps 1 to 5, and turn every error into a denial, except for a revocation."""
         try:
             if admission.request.is_access_check:  # The other calls make their copies as usual.
                 return await self._write_access.answer(admission)
-            answer = await self._decide(admission, rules=rules)  # Steps 1 to 4
-            answer = await self._copy_to_history(admission.request, answer)  # Step 5
+            answer = await self._build_answer(admission, rules=rules)  # Steps 1 to 4
+            answer = await self._copy_to_history(admission.request, answer, rules=rules)  # Step 5
         except CannotDecideError as error:
             answer = denial.deny_on_internal_error(str(error))
         except CountersignError as error:
@@ -134,7 +134,7 @@ class AdmissionPipeline:
             return answer
         return answer_after_error(admission, answer)
 
-    async def _decide(self, admission: Admission, *, rules: bool) -> AdmissionAnswer:
+    async def _build_answer(self, admission: Admission, *, rules: bool) -> AdmissionAnswer:
         # Step 1: classify the request, and answer it unless it is a protected change
         protected = await self._classify_or_answer(admission, rules=rules)
         if isinstance(protected, AdmissionAnswer):
@@ -191,10 +191,14 @@ class AdmissionPipeline:
         approval = self._dependencies.parsers.parse_approval(document)
         return await validate_approval(admission, approval, self._recent_approvals)
 
-    async def _copy_to_history(self, request: Request, answer: AdmissionAnswer) -> AdmissionAnswer:
-        """Step 5."""
+    async def _copy_to_history(
+        self, request: Request, answer: AdmissionAnswer, *, rules: bool
+    ) -> AdmissionAnswer:
+        """Step 5. A deletion at /rules also reaches /history or /validate, which record it."""
         history = self._dependencies.history
         if history is None or not answer.allowed:
+            return answer
+        if rules and request.operation is Operation.DELETE:
             return answer
         return await history.record_decided_write(request, answer)
 

@@ -6,7 +6,7 @@ limit gets a 4xx with a short explanation, and a failed decision gets an Admissi
 lets labelling, revocations and the logging of removals fail open.
 
 http/review_route.py has the checks that run before these functions. Features add /history,
-three routes for recorded deletions, and /authorize.
+/ready-to-copy, the routes for recorded deletions, and /authorize.
 """
 
 import logging

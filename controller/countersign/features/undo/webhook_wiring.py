@@ -22,6 +22,7 @@ from countersign.features.undo.history.recorder import HistoryRecorder
 from countersign.features.undo.history.shares import FullShares
 from countersign.features.undo.history.uninstallation_verdicts import VerdictStore
 from countersign.features.undo.history.uninstallations import UninstallationJudge
+from countersign.features.undo.history.waiting import CopyWaiter, WaitingEndpoint
 from countersign.features.undo.history.webhook_configuration import (
     ALWAYS_CLUSTER_PATH,
     ALWAYS_PATH,
@@ -54,17 +55,6 @@ def add_undo_to_webhook(context: WebhookContext) -> WebhookExtension:
     coverage = CoverageReporter(CoverageStore(api, clock, store=store), clock)
     crd_objects = CrdObjectCopier(api, always_writer, coverage, namespace=settings.namespace)
     shares = FullShares(api, dependencies.clock, store=store)
-    rule = CopyRule(writer, creations, shares, with_secrets=settings.history_secrets)
-    recorder = HistoryRecorder(
-        api,
-        dependencies.state,
-        dependencies.clock,
-        settings,
-        writer,
-        rule,
-        crd_objects=crd_objects,
-        creations=creations,
-    )
     follow_ups = FollowUpDenier(
         api,
         dependencies,
@@ -74,9 +64,21 @@ def add_undo_to_webhook(context: WebhookContext) -> WebhookExtension:
     )
     verdicts = VerdictStore(api, clock, store=store)
     uninstallations = UninstallationJudge(context, follow_ups, verdicts)
-    endpoint = HistoryEndpoint(
-        dependencies, settings, recorder, rule, follow_ups, context.write_access, uninstallations
+
+    rule = CopyRule(writer, creations, shares, with_secrets=settings.history_secrets)
+    recorder = HistoryRecorder(
+        api, dependencies, settings, writer, rule, crd_objects=crd_objects, creations=creations
     )
+    endpoint = HistoryEndpoint(context, recorder, rule, follow_ups, uninstallations)
+
+    # /ready-to-copy runs the same code, with a writer that only waits.
+    waiter = CopyWaiter(api, dependencies.clock, writer, store=store)
+    waiting_rule = CopyRule(waiter, creations, shares, with_secrets=settings.history_secrets)
+    waiting_recorder = HistoryRecorder(
+        api, dependencies, settings, waiter, waiting_rule, crd_objects=None, creations=creations
+    )
+    waiting = WaitingEndpoint(context, waiting_recorder, waiting_rule, follow_ups, uninstallations)
+
     router = create_admission_review_router(answer_unreadable=endpoint.answer_unreadable_review)
 
     @router.post(PATH)
@@ -86,12 +88,12 @@ def add_undo_to_webhook(context: WebhookContext) -> WebhookExtension:
         return await endpoint.answer_review(review)
 
     ready_router = create_admission_review_router(
-        answer_unreadable=lambda header, _status: endpoint.confirm_readiness(header)
+        answer_unreadable=waiting.answer_unreadable_review
     )
 
     @ready_router.post(READY_PATH)
-    async def confirm_readiness(request: Request) -> Response:
-        return await endpoint.confirm_readiness(decode_admission_review(await request.body()))
+    async def wait_for_copy(request: Request) -> Response:
+        return await waiting.answer_review(decode_admission_review(await request.body()))
 
     always = AlwaysRecorder(
         dependencies.state,

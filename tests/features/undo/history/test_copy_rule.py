@@ -116,7 +116,7 @@ def test_deletion_is_denied_if_the_store_does_not_answer_in_time(harness, monkey
 
     harness.api.create = create_late
     harness.drain = release_and_drain
-    assert "cannot be written" in get_denial(harness.delete())
+    assert "not stored in time" in get_denial(harness.delete())
 
 
 def test_write_is_denied_if_copying_it_raises(harness, monkeypatch):

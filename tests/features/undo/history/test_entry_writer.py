@@ -5,7 +5,13 @@ from prometheus_client import CollectorRegistry
 
 from countersign.features.undo.history.creations import CreationLookup
 from countersign.features.undo.history.drafts import Draft
-from countersign.features.undo.history.entry import CREATE, UPDATE, HistoryEntry, ObjectLocation
+from countersign.features.undo.history.entry import (
+    CREATE,
+    DELETE,
+    UPDATE,
+    HistoryEntry,
+    ObjectLocation,
+)
 from countersign.features.undo.history.entry_writer import (
     HistoryEntryWriter,
     HistoryWriteFailure,
@@ -20,20 +26,28 @@ CONFIG_MAPS = build_api_path("configmaps", namespace=STORE)
 SECRETS = build_api_path("secrets", namespace=STORE)
 
 
-async def write_entry(api, operation, *, sealed=False):
+async def write_entry(api, operation, **fields):
     place = ObjectLocation("", "v1", "secrets", "payments", "db")
-    entry = HistoryEntry("change-1", NOW, NOW, operation, place, sealed=sealed)
+    entry = HistoryEntry("change-1", NOW, NOW, operation, place, **fields)
     counter = create_changes_counter(CollectorRegistry())
     writer = HistoryEntryWriter(api, counter, CreationLookup(api, store=STORE), store=STORE)
     return await writer.write(Draft(entry, b"body", "", {}))
 
 
-@pytest.mark.parametrize(("operation", "entries"), [(CREATE, 1), (UPDATE, 2)])
-async def test_taken_name_is_the_same_creation_but_another_update(operation, entries):
+@pytest.mark.parametrize(("operation", "entries"), [(CREATE, 1), (DELETE, 1), (UPDATE, 2)])
+async def test_taken_name_is_the_same_creation_or_deletion_but_another_update(operation, entries):
     api = MemoryApi()
     assert await write_entry(api, operation) is None
     assert await write_entry(api, operation) is None
     assert len(api.world.list_collection(CONFIG_MAPS)) == entries
+
+
+async def test_each_attempt_to_delete_a_crd_gets_an_entry_that_counts_its_objects():
+    api = MemoryApi()
+    for count in (2, 3):
+        assert await write_entry(api, DELETE, object_count=count, sealed=True) is None
+    assert len(api.world.list_collection(CONFIG_MAPS)) == 2
+    assert len(api.world.list_collection(SECRETS)) == 2
 
 
 async def test_existing_secret_counts_as_written():

@@ -20,6 +20,8 @@ from tests.support.objects import build_environment, build_namespace, build_snap
 
 DELETION = SimulatedRequest(KIRO, "DELETE", "configmaps", old={"metadata": {}}, namespace="shop")
 CONTROLLED = {"metadata": {"ownerReferences": [{"controller": True}]}}
+OWNER = {"apiVersion": "v1", "kind": "ConfigMap", "name": "none", "uid": "none"}
+OWNED = {"metadata": {"ownerReferences": [OWNER]}}
 AUDIT = replace(DEFAULT, mode=Mode.AUDIT)
 GOLD = build_environment("gold", selector=Selector({"tier": "gold"}))
 
@@ -28,7 +30,7 @@ def build_entries(*environments, site=SITE, denies_all_writes=False):
     shop = replace(build_namespace("shop"), labels={"tier": "gold"})
     snapshot = build_snapshot(*environments, shop, build_namespace("other"))
     shards = split_identities_into_cel_shards(IDENTITIES).shards
-    groups = ["apps", "storage.k8s.io", GROUP]
+    groups = ["apps", "networking.k8s.io", "storage.k8s.io", GROUP]
     return build_outage_webhooks(
         site, shards, groups, snapshot, denies_all_writes=denies_all_writes
     )
@@ -54,7 +56,7 @@ def is_denied(entries, **changes):
         ({"resource": "replicasets", "group": "apps", "old": CONTROLLED}, False),
         ({"old": {"metadata": {"deletionTimestamp": "2026-01-01T00:00:00Z"}}}, False),
         ({"dry_run": True}, False),
-        ({"operation": "UPDATE"}, False),
+        ({"operation": "UPDATE", "object": {"metadata": {}}}, False),
         ({"user": ALICE}, False),
         ({"user": "system:serviceaccount:ci:deployer"}, False),
     ],
@@ -76,6 +78,26 @@ def test_only_agents_deletions_with_a_copy_are_denied(changes, expected):
 def test_only_enforced_environments_that_keep_copies_count(environments, namespaces):
     entries = build_entries(*environments)
     assert [name for name in ("shop", "other") if is_denied(entries, namespace=name)] == namespaces
+
+
+@pytest.mark.parametrize(
+    ("changes", "expected"),
+    [
+        ({}, True),
+        ({"resource": "networkpolicies", "group": "networking.k8s.io"}, True),
+        ({"resource": "storageclasses", "group": "storage.k8s.io", "namespace": ""}, True),
+        ({"old": {"metadata": {"ownerReferences": [OWNER | {"uid": "other"}]}}}, True),
+        ({"old": OWNED}, False),
+        ({"old": OWNED, "object": {"metadata": {}}}, False),
+        ({"user": ALICE}, False),
+        ({"dry_run": True}, False),
+    ],
+    ids=str,
+)
+def test_agents_update_that_adds_an_owner_is_denied_except_on_gardener(changes, expected):
+    update = {"operation": "UPDATE", "object": OWNED} | changes
+    assert is_denied(build_entries(DEFAULT), **update) is expected
+    assert not is_denied(build_entries(DEFAULT, site=replace(SITE, may_hibernate=True)), **update)
 
 
 def test_secrets_that_the_history_omits_are_left_to_their_agent_rule():

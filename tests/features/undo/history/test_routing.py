@@ -1,4 +1,4 @@
-"""/history leaves a write to the deciding call only if the API server certainly sends it there."""
+"""/history counts on a deciding call only if the API server certainly sends the write there."""
 
 import asyncio
 from dataclasses import replace
@@ -14,14 +14,16 @@ from countersign.api.types import (
     Namespace,
     Profile,
     Protect,
+    ProtectFrom,
     Selector,
 )
 from countersign.decision.response import AdmissionAnswer, Reason
 from countersign.decision.snapshot import Snapshot
-from countersign.features.undo.history.routing import is_left_to_decision, may_be_left_to_decision
+from countersign.features.undo.history.routing import is_sent_to_rules, is_sent_to_validate
 from countersign.features.undo.history.webhook_configuration import (
     ApprovedDeletionTargets,
     build_history_webhooks,
+    build_relabel_webhooks,
 )
 from countersign.policies.agent_label import list_kinds_that_get_agent_label
 from countersign.policies.shards import split_identities_into_cel_shards
@@ -62,6 +64,12 @@ WRITES = [
 ]
 
 
+def is_also_decided(write, snapshot):
+    return is_sent_to_rules(write, snapshot) or is_sent_to_validate(
+        write, snapshot, Profile.STANDARD
+    )
+
+
 def build_snapshot(environment, *, in_force=True):
     return Snapshot(
         Cluster("test", "uid"),
@@ -87,13 +95,12 @@ def test_every_write_that_is_left_reaches_a_deciding_entry(environment):
     for kind in {*list_kinds_that_get_agent_label(SITE, [environment]), *UNLABELLED}:
         for operation, old, new in WRITES:
             write = build_write(kind, operation, old, new)
-            if not is_left_to_decision(write, snapshot, Profile.STANDARD):
+            if not is_also_decided(write, snapshot):
                 continue
             left += 1
             sent = build_request(operation, kind.resource, new, old, group=kind.group, place="shop")
             called = list_called_webhooks(compiled[-1], sent)
             assert called or list_called_rule_webhooks(compiled, sent), (kind, operation, new)
-            assert may_be_left_to_decision(write)
     assert (left > 100) == (environment.mode is Mode.ENFORCE)
 
 
@@ -101,7 +108,7 @@ def test_nothing_is_left_for_an_agent_that_is_not_in_force_yet():
     snapshot = build_snapshot(DEFAULT, in_force=False)
     deployments = GroupResource("apps", "deployments")
     writes = [build_write(deployments, *each) for each in WRITES]
-    assert not any(is_left_to_decision(each, snapshot, Profile.STANDARD) for each in writes)
+    assert not any(is_also_decided(each, snapshot) for each in writes)
 
 
 def test_deletion_is_recorded_until_the_operator_has_applied_a_newly_protected_kind(harness):
@@ -119,8 +126,8 @@ def test_deletion_in_a_namespace_that_the_cache_lacks_is_not_left():
     deletion = build_write(GroupResource("apps", "deployments"), *WRITES[0])
     shop = Namespace(Meta("shop"), {"team": "shop"}, {}, "")
     snapshot = replace(build_snapshot(environment), namespaces={"shop": shop})
-    assert is_left_to_decision(deletion, snapshot, Profile.STANDARD)
-    assert not is_left_to_decision(deletion, replace(snapshot, namespaces={}), Profile.STANDARD)
+    assert is_sent_to_validate(deletion, snapshot, Profile.STANDARD)
+    assert not is_sent_to_validate(deletion, replace(snapshot, namespaces={}), Profile.STANDARD)
 
 
 @pytest.mark.parametrize("operation", ["CREATE", "UPDATE", "DELETE"])
@@ -156,11 +163,24 @@ def test_agents_change_outwaits_a_stall_that_is_too_short_for_a_gap():
     assert timeouts["people"] == 2
 
 
-def test_entries_of_agents_never_show_the_secret_path_in_an_error():
+def test_no_entry_shows_the_secret_path_in_an_error():
     shards = split_identities_into_cel_shards(IDENTITIES).shards
-    arguments = (SITE, shards, ["apps", "kube-countersign.dev"], ApprovedDeletionTargets())
-    entries = build_history_webhooks(*arguments, path="/", protects_from_people=True)
-    assert {entry["failurePolicy"] for entry in entries} == {"Ignore"}
+    approved = ApprovedDeletionTargets(frozenset({"shop"}), frozenset({"u"}), frozenset({"shop"}))
+    arguments = (SITE, shards, ["apps", "kube-countersign.dev"], approved)
+    entries = build_history_webhooks(
+        *arguments, path="/history/secret", protects_from_people=True, fail_open_deletions=approved
+    )
+    by_name = {entry.pop("name").partition(".")[0]: entry for entry in entries}
+    for name, entry in by_name.items():
+        has_secret = "/history/secret" in str(entry["clientConfig"])
+        assert has_secret == (entry["failurePolicy"] == "Ignore"), name
+    for name in ("namespaces", "dependents"):
+        waiting = by_name[name]
+        assert waiting["failurePolicy"] == "Fail"
+        copying = by_name[f"{name}-copy"]
+        assert (
+            copying | {"failurePolicy": "Fail", "clientConfig": waiting["clientConfig"]} == waiting
+        )
 
 
 @pytest.mark.parametrize(
@@ -178,3 +198,31 @@ def test_deciding_call_records_the_requesters_whom_the_history_covers(
     allow = AdmissionAnswer(allowed=True, reason=Reason.NOT_HELD)
     assert asyncio.run(harness.recorder.record_decided_write(write, allow)).allowed
     assert len(harness.changes()) == entries
+
+
+@pytest.mark.parametrize(
+    ("protect_from", "recorded"),
+    [
+        (ProtectFrom.AGENTS, []),
+        (ProtectFrom.PEOPLE, ["alice@example.com"]),
+        (ProtectFrom.EVERYONE, ["alice@example.com", "system:serviceaccount:ci:deployer"]),
+    ],
+)
+def test_update_that_needs_approval_to_unprotect_a_namespace_reaches_the_history(
+    protect_from, recorded
+):
+    gold = replace(DEFAULT, protect_from=protect_from, selector=Selector({"tier": "gold"}))
+    shards = split_identities_into_cel_shards(IDENTITIES).shards
+    entries = build_relabel_webhooks(SITE, shards, [gold], "/")
+    configuration = SimpleNamespace(body={"webhooks": entries})
+
+    def list_recorded_users(labels):
+        old = build(labels={"tier": "gold"})
+        sent = build_request("UPDATE", "namespaces", build(labels=labels), old, place="")
+        users = ["alice@example.com", "system:serviceaccount:ci:deployer", KIRO]
+        return [
+            user for user in users if list_called_webhooks(configuration, replace(sent, user=user))
+        ]
+
+    assert list_recorded_users({}) == recorded
+    assert list_recorded_users({"tier": "gold", "team": "shop"}) == []

@@ -28,6 +28,7 @@ from countersign.features.undo.history.entry import (
     parse_history_entry,
 )
 from countersign.features.undo.history.entry_writer import HistoryEntryWriter
+from countersign.features.undo.history.storage import name_deletion_entry
 from countersign.kube.api import Api, ApiError, Clock, NotFoundError
 from countersign.kube.document import (
     JsonObject,
@@ -150,6 +151,7 @@ class AdmissionObjectCopyReconciler:
             return
         # The pattern of an AgentIdentity may match even the empty username.
         entry = draft.entry._replace(agents=(), is_cluster_copy=True)
+        entry = entry._replace(name=name_deletion_entry(entry))  # A retry completes the same entry.
         failure = await self._writer.write(mark_as_always_recorded(draft._replace(entry=entry)))
         if failure and not failure.is_permanent:
             error = ApiError(failure.status, str(failure))

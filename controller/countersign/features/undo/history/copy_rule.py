@@ -25,7 +25,7 @@ from countersign.features.undo.history.destruction import (
     locate_object,
 )
 from countersign.features.undo.history.drafts import TOO_LARGE, Draft
-from countersign.features.undo.history.entry_writer import HistoryEntryWriter
+from countersign.features.undo.history.entry_writer import EntryWriter
 from countersign.features.undo.history.object_limits import LIMITS
 from countersign.features.undo.history.shares import FullShares
 from countersign.kube.api import ApiError
@@ -36,7 +36,7 @@ TOO_BUSY_TO_COPY: Final = (
     "Countersign is copying too many large objects at once, so nobody could undo this. Retry once."
 )
 COPY_FAILED: Final = "Countersign failed to copy the object, so nobody could undo this."
-_NEW_OWNER: Final = (
+NEW_OWNER: Final = (
     "Kubernetes may delete an object together with its owner, and nobody could undo that. "
     "So agents may not add ownerReferences to objects that others created. "
     "Retry without changing metadata.ownerReferences."
@@ -50,6 +50,7 @@ _SHARE_FULL: Final = (
     "A person frees space by deleting copies with `kubectl countersign discard`. "
     "For large objects, raising the Helm value history.sizeMiB helps too."
 )
+_TOO_SLOW: Final = "The copy was not stored in time, so nobody could undo this. Retry once."
 _UNWRITABLE: Final = (
     "The history cannot be written, so nobody could undo this. "
     "`kubectl countersign doctor` shows a person why."
@@ -59,9 +60,10 @@ REASONS: Final = (
     TOO_LARGE_TO_COPY,
     TOO_BUSY_TO_COPY,
     COPY_FAILED,
-    _NEW_OWNER,
+    NEW_OWNER,
     _NOT_RECORDED_AFTERWARDS,
     _SHARE_FULL,
+    _TOO_SLOW,
     _UNWRITABLE,
     _NOT_STORED,
     *LIMITS,
@@ -79,7 +81,7 @@ class CopyRule:
 
     def __init__(
         self,
-        writer: HistoryEntryWriter,
+        writer: EntryWriter,
         creations: CreationLookup,
         shares: FullShares,
         *,
@@ -127,7 +129,7 @@ class CopyRule:
         is stored, and for a dry run.
         """
         if gains_owner(request):
-            return deny_without_copy(request, snapshot, _NEW_OWNER)
+            return deny_without_copy(request, snapshot, NEW_OWNER)
         if becomes_ephemeral(request):
             return deny_without_copy(request, snapshot, _NOT_RECORDED_AFTERWARDS)
         if draft.entry.lost == TOO_LARGE:
@@ -149,11 +151,13 @@ class CopyRule:
             return ""
         if failure.is_too_large:
             return deny_without_copy(request, snapshot, TOO_LARGE_TO_COPY)
-        if is_deletion:
-            why = _NOT_STORED if failure.is_metadata_dropped else _UNWRITABLE
-            return deny_without_copy(request, snapshot, why)
-        # An agent must be able to repair a setting while the history is broken.
-        return failure.description
+        if not is_deletion:
+            # An agent must be able to repair a setting while the history is broken.
+            return failure.description
+        if not failure.status:
+            return deny_without_copy(request, snapshot, _TOO_SLOW)
+        why = _NOT_STORED if failure.is_metadata_dropped else _UNWRITABLE
+        return deny_without_copy(request, snapshot, why)
 
 
 def deny_without_copy(request: Request, snapshot: Snapshot, why: str) -> AdmissionAnswer:

@@ -3,6 +3,7 @@
 Most kinds have no created-by annotation, but the history records what agents create.
 """
 
+import asyncio
 from typing import Final
 
 from countersign.api.history import build_history_name_for_creation
@@ -10,7 +11,7 @@ from countersign.api.protected_kinds import CREATOR_TRACKED_KINDS
 from countersign.api.types import Target
 from countersign.decision.own_work import get_creator
 from countersign.decision.request import Request
-from countersign.kube.api import Api, NotFoundError
+from countersign.kube.api import Api, ApiError, NotFoundError
 from countersign.kube.document import get_string_map
 
 _READ_TIMEOUT: Final = 1.0
@@ -28,6 +29,7 @@ class CreationLookup:
         self._path = f"/api/v1/namespaces/{store}/configmaps"
         # the names of entries, the most recently used last
         self._known: dict[str, None] = {}
+        self._reading: dict[str, asyncio.Task[ApiError | None]] = {}
 
     def remember(self, entry_name: str) -> None:
         self._known.pop(entry_name, None)
@@ -51,9 +53,22 @@ class CreationLookup:
         """Whether the history shows that this user created the object. Raises ApiError."""
         name = build_history_name_for_creation(uid, username)
         if name not in self._known:
-            try:
-                await self._api.get(f"{self._path}/{name}", timeout=_READ_TIMEOUT)
-            except NotFoundError:
+            if name not in self._reading:  # Both calls for one deletion ask at the same time.
+                self._reading[name] = asyncio.create_task(self._read_entry(name))
+            error = await asyncio.shield(self._reading[name])
+            if isinstance(error, NotFoundError):
                 return False
+            if error:
+                raise error
         self.remember(name)
         return True
+
+    async def _read_entry(self, name: str) -> ApiError | None:
+        """Return an error instead of raising it, because no caller may be left to catch it."""
+        try:
+            await self._api.get(f"{self._path}/{name}", timeout=_READ_TIMEOUT)
+        except ApiError as error:
+            return error
+        finally:
+            del self._reading[name]
+        return None

@@ -1,19 +1,21 @@
 """Answers the reviews at /history, which the API server sends for each write that may be recorded.
 
-The webhook entries for agents' writes fail open: if a review gets no answer, or an HTTP error, the
-write is allowed without a copy. So an agent whose write cannot be copied gets a denial, whatever
-the reason.
+The webhook entries for /history fail open, because the error of a failed call would show its secret
+path. If a review gets no answer, or an HTTP error, they allow the write without a copy. So an agent
+whose write cannot be copied gets a denial, whatever the reason. And a deletion that needs its copy
+also goes to /ready-to-copy, which fails closed (waiting.py).
 """
 
 import logging
 from http import HTTPStatus
 from typing import Final
 
-from countersign.config.settings import Settings
+from countersign.api.protected_kinds import KINDS
 from countersign.decision.classify import PODS
 from countersign.decision.denial import deny_on_internal_error
-from countersign.decision.request import Request
+from countersign.decision.request import Operation, Request
 from countersign.decision.response import AdmissionAnswer, Reason
+from countersign.decision.snapshot import Snapshot
 from countersign.features.undo.history.copy_rule import (
     COPY_FAILED,
     TOO_BUSY_TO_COPY,
@@ -24,7 +26,7 @@ from countersign.features.undo.history.copy_rule import (
 from countersign.features.undo.history.follow_up import FollowUpDenier
 from countersign.features.undo.history.object_limits import find_exceeded_limit
 from countersign.features.undo.history.recorder import HistoryRecorder
-from countersign.features.undo.history.routing import is_left_to_decision
+from countersign.features.undo.history.routing import is_sent_to_rules, is_sent_to_validate
 from countersign.features.undo.history.uninstallations import UninstallationJudge
 from countersign.features.undo.history.webhook_configuration import (
     PATH,
@@ -36,8 +38,8 @@ from countersign.http.review_route import HttpReply
 from countersign.kube.errors import CannotDecideError, CountersignError
 from countersign.webhook.admission import Admission
 from countersign.webhook.denials import answer_after_error
-from countersign.webhook.dependencies import WebhookDependencies
-from countersign.webhook.write_access import WriteAccessCheck
+from countersign.webhook.extension import WebhookContext
+from countersign.webhook.routes import DECISION_SECONDS
 
 _log: Final = logging.getLogger(__name__)
 
@@ -47,22 +49,24 @@ _WAIT_FOR_ACCESS_CHECK: Final = 1.8
 
 
 class HistoryEndpoint:
+    _notes_attempts = True
+    """Whether it shows reviewers the requests that follow_up.py denies."""
+
     def __init__(
         self,
-        dependencies: WebhookDependencies,
-        settings: Settings,
+        context: WebhookContext,
         recorder: HistoryRecorder,
         rule: CopyRule,
         follow_ups: FollowUpDenier,
-        write_access: WriteAccessCheck,
         uninstallations: UninstallationJudge,
     ) -> None:
-        self._dependencies = dependencies
-        self._settings = settings
+        self._dependencies = context.dependencies
+        self._settings = context.settings
+        self._write_access = context.write_access
+        self._pipeline = context.pipeline
         self._recorder = recorder
         self._rule = rule
         self._follow_ups = follow_ups
-        self._write_access = write_access
         self._uninstallations = uninstallations
 
     def get_path(self, route: str = PATH) -> str:
@@ -95,14 +99,6 @@ class HistoryEndpoint:
             raise
         return HttpReply(HTTPStatus.OK, encode_admission_response(request.uid, answer))
 
-    async def confirm_readiness(self, request: Request) -> HttpReply:
-        """Allow a write if this replica has what /history needs to record it, or else deny it."""
-        answer = _ALLOW
-        if not self.get_path():
-            answer = deny_on_internal_error("the history cannot record this change for undo now.")
-        encoded = encode_admission_response(request.uid, answer)
-        return HttpReply(HTTPStatus.OK, encoded, decided=answer.allowed)
-
     async def answer_unreadable_review(
         self, header: Request, status: HTTPStatus
     ) -> HttpReply | None:
@@ -126,10 +122,40 @@ class HistoryEndpoint:
         snapshot = self._dependencies.state.snapshot()
         if self._rule.covers(request, snapshot) and (limit := find_exceeded_limit(request)):
             return self._log_denial(request, deny_without_copy(request, snapshot, limit), started)
-        if is_left_to_decision(request, snapshot, self._settings.profile):
+        if await self._is_recorded_by_validate(request, snapshot):
             return _ALLOW
-        answer = await self._recorder.record_or_deny(request, _ALLOW)
+        decided = await self._decide_like_other_routes(request, snapshot)
+        if not decided.allowed:
+            return decided  # The other route logs this denial.
+        answer = await self._recorder.record_or_deny(request, decided)
         return answer if answer.allowed else self._log_denial(request, answer, started)
+
+    async def _is_recorded_by_validate(self, request: Request, snapshot: Snapshot) -> bool:
+        """Whether this is a deletion that /validate denies, or records from a live read."""
+        if request.operation is not Operation.DELETE:
+            return False
+        if not is_sent_to_validate(request, snapshot, self._settings.profile):
+            return False
+        # The chart lets us read the built-in protected kinds. For others, we have to try.
+        return request.kind in KINDS or await self._recorder.read_live_deletion(request) is not None
+
+    async def _decide_like_other_routes(
+        self, request: Request, snapshot: Snapshot
+    ) -> AdmissionAnswer:
+        """Return the denial that /rules or /validate gives a write, or an allow with their reason.
+
+        /history denies it too, so that it cannot pass unrecorded if another replica allows it.
+        """
+        if request.operation is Operation.DELETE:
+            return _ALLOW
+        deadline = self._dependencies.clock.monotonic() + DECISION_SECONDS
+        admission = Admission(request, deadline, self._dependencies)
+        answer = _ALLOW
+        if is_sent_to_rules(request, snapshot):
+            answer = await self._pipeline.decide(admission, rules=True)
+        if answer.allowed and is_sent_to_validate(request, snapshot, self._settings.profile):
+            answer = await self._pipeline.decide(admission, rules=False)
+        return AdmissionAnswer(allowed=True, reason=answer.reason) if answer.allowed else answer
 
     async def _find_denial(self, request: Request) -> AdmissionAnswer | None:
         """Return the denial of a write that the agent may not make now, even with a copy."""
@@ -140,7 +166,7 @@ class HistoryEndpoint:
             return denial
         if uninstallation:  # It has begun, so it must finish.
             return None
-        return await self._follow_ups.find_denial(request)
+        return await self._follow_ups.find_denial(request, notes_attempt=self._notes_attempts)
 
     async def _deny_without_access(self, request: Request) -> AdmissionAnswer | None:
         """Return a denial if the requester lacks the write access that it needs, or else None.

@@ -2,14 +2,14 @@
 
 import asyncio
 import logging
-from typing import Final, NamedTuple
+from typing import Final, NamedTuple, Protocol
 
 from prometheus_client import CollectorRegistry, Counter
 
 from countersign.api.history import METADATA_DROPPED
 from countersign.features.undo.history.creations import CreationLookup
 from countersign.features.undo.history.drafts import Draft
-from countersign.features.undo.history.entry import CREATE, DELETE, UPDATE
+from countersign.features.undo.history.entry import CREATE, UPDATE
 from countersign.features.undo.history.storage import (
     build_entry_config_map,
     build_secret_for_entry_body,
@@ -24,7 +24,6 @@ from countersign.kube.document import JsonObject
 _log: Final = logging.getLogger(__name__)
 
 _WRITE_TIMEOUT: Final = 4.0
-_MAX_INCOMPLETE_ENTRIES: Final = 1000
 # The limit on writes that continue after the admission response. Beyond that, updates and creations
 # wait for their write, which bounds memory use.
 _MAX_BACKGROUND_WRITES: Final = 16
@@ -56,6 +55,18 @@ class HistoryWriteFailure(NamedTuple):
         return f"writing the history failed with HTTP status {self.status}"
 
 
+class EntryWriter(Protocol):
+    """Gets entries stored: `HistoryEntryWriter` writes them, and `CopyWaiter` waits for that."""
+
+    async def write(
+        self, draft: Draft, *, timeout: float | None = None
+    ) -> HistoryWriteFailure | None:
+        """Return None once the entry is stored, or else why it is not."""
+
+    async def write_in_background(self, draft: Draft) -> None:
+        """Return without knowing whether the entry is stored."""
+
+
 def create_changes_counter(registry: CollectorRegistry) -> Counter:
     counter = Counter(
         "countersign_history_changes_total",
@@ -82,10 +93,7 @@ class HistoryEntryWriter:
         self._write_timeout = write_timeout
         self._creations = creations
         self._root = f"/api/v1/namespaces/{store}"
-        self._writing: dict[object, asyncio.Task[HistoryWriteFailure | None]] = {}
-        # History ConfigMaps whose accompanying Secret could not be created. They are reused, since
-        # a controller retries for an hour and must not add a ConfigMap each time.
-        self._incomplete_entries: dict[object, JsonObject] = {}
+        self._writing: dict[str, asyncio.Task[HistoryWriteFailure | None]] = {}
         self._changes_counter = changes_counter
 
     async def write(
@@ -105,52 +113,30 @@ class HistoryEntryWriter:
         """Wait for the writes that continue after their review was answered."""
         await asyncio.gather(*self._writing.values())
 
+    def get_running_write(self, name: str) -> asyncio.Task[HistoryWriteFailure | None] | None:
+        return self._writing.get(name)
+
     def _start_write(self, draft: Draft) -> asyncio.Task[HistoryWriteFailure | None]:
         """Return the task that writes the entry, and start it unless it is already running.
 
-        Two webhook entries may report the same deletion, and then share one write. Cluster copies
-        of different times share none: their time links a CRD's objects to the attempt that counted
-        them.
+        Two webhook entries may report the same deletion, and then share one write.
         """
-        entry = draft.entry
-        key: object = entry.name
-        if entry.operation == DELETE and entry.uid:
-            attempt = entry.at if entry.is_cluster_copy else None
-            key = (entry.uid, entry.based_on, entry.username, entry.destroys, attempt)
-        if entry.operation == CREATE:
-            self._creations.remember(entry.name)
-        if key not in self._writing:
-            task = asyncio.create_task(self._create_config_map_and_secret(key, draft))
-            self._writing[key] = task
-            task.add_done_callback(lambda _: self._writing.pop(key))
-        return self._writing[key]
+        name = draft.entry.name
+        if draft.entry.operation == CREATE:
+            self._creations.remember(name)
+        if name not in self._writing:
+            task = asyncio.create_task(self._create_config_map_and_secret(draft))
+            self._writing[name] = task
+            task.add_done_callback(lambda _: self._writing.pop(name))
+        return self._writing[name]
 
-    async def _create_config_map_and_secret(
-        self, retry_key: object, draft: Draft
-    ) -> HistoryWriteFailure | None:
+    async def _create_config_map_and_secret(self, draft: Draft) -> HistoryWriteFailure | None:
         entry = draft.entry
-        stored = self._incomplete_entries.pop(retry_key, None)
         try:
-            stored = stored or await self._api.create(
-                f"{self._root}/configmaps",
-                build_entry_config_map(entry, draft.body, draft.environments, draft.labels),
-                timeout=self._write_timeout,
-            )
+            stored = await self._create_config_map(draft)
             if entry.sealed:
                 await self._create_entry_secret(stored, draft)
         except ApiError as error:
-            is_taken = error.reason == ALREADY_EXISTS and not stored
-            if is_taken and entry.operation == CREATE:
-                return None  # Another replica has recorded the same creation (routing.py).
-            if is_taken and entry.operation == UPDATE:
-                # An earlier attempt to suspend the same GitOps resource already used this history
-                # entry's name, so generate a new name (agent_rules/deployer_suspensions.py).
-                renamed = entry._replace(name=generate_entry_name())
-                return await self.write(draft._replace(entry=renamed))
-            if stored and len(self._incomplete_entries) >= _MAX_INCOMPLETE_ENTRIES:
-                del self._incomplete_entries[next(iter(self._incomplete_entries))]
-            if stored and not entry.destroys:  # An agent may retry after that entry has expired.
-                self._incomplete_entries[retry_key] = stored
             _log.error(
                 "not kept: %s of %a by %a: HTTP status %d",
                 entry.operation,
@@ -167,6 +153,23 @@ class HistoryEntryWriter:
             )
         self._changes_counter.labels("false" if entry.lost else "true").inc()
         return None
+
+    async def _create_config_map(self, draft: Draft) -> JsonObject:
+        """Return the entry's stored ConfigMap, which another call may have created."""
+        entry = draft.entry
+        collection = f"{self._root}/configmaps"
+        body = build_entry_config_map(entry, draft.body, draft.environments, draft.labels)
+        try:
+            return await self._api.create(collection, body, timeout=self._write_timeout)
+        except ApiError as error:
+            if error.reason != ALREADY_EXISTS:
+                raise
+        if entry.operation == UPDATE or entry.object_count:
+            # The earlier attempt has other contents: it suspended the same GitOps object in another
+            # way (agent_rules/deployer_suspensions.py), or counted other objects of the same CRD.
+            renamed = entry._replace(name=generate_entry_name())
+            return await self._create_config_map(draft._replace(entry=renamed))
+        return await self._api.get(f"{collection}/{entry.name}", timeout=self._write_timeout)
 
     async def _create_entry_secret(self, owner_config_map: JsonObject, draft: Draft) -> None:
         body = build_secret_for_entry_body(

@@ -1,6 +1,8 @@
 """Records in the history the writes that the webhook allows (docs/reference/change-history.md).
 
-The route /history passes on most writes, and /validate and /rules those they decide (routing.py).
+The route /history passes on most writes. /validate passes on the deletions that it allows, and
+/rules each `exec` and `attach` (routing.py). Any pod can post to those two, so nothing that their
+reviews say about an object's contents is stored.
 """
 
 import asyncio
@@ -18,9 +20,9 @@ from countersign.api.status import (
     read_conditions,
     read_retention_from_status,
 )
-from countersign.api.types import ChangeRequest, Mode, ProtectFrom
-from countersign.cache.views import CachedState
+from countersign.api.types import ChangeRequest, Mode, ProtectFrom, Target
 from countersign.config.settings import Settings
+from countersign.decision.classify import PODS
 from countersign.decision.identify import BUILTIN_CONTROLLERS, Agent, Human
 from countersign.decision.request import Operation, Request
 from countersign.decision.response import AdmissionAnswer, Reason
@@ -35,13 +37,13 @@ from countersign.features.undo.history.destruction import (
     locate_object,
 )
 from countersign.features.undo.history.drafts import Draft, draft_entry, is_recordable
-from countersign.features.undo.history.entry_writer import HistoryEntryWriter
-from countersign.features.undo.history.routing import may_be_left_to_decision
-from countersign.features.undo.history.storage import probe_history_store
-from countersign.kube.api import Api, ApiError, Clock
-from countersign.kube.document import JsonObject, get_mapping, get_string, get_string_map
+from countersign.features.undo.history.entry_writer import EntryWriter
+from countersign.features.undo.history.storage import name_deletion_entry, probe_history_store
+from countersign.kube.api import Api, ApiError
+from countersign.kube.document import JsonObject, get_mapping, get_string, get_string_map, get_uid
+from countersign.kube.errors import ForbiddenKindError
 from countersign.webhook.allows import BY_APPROVAL
-from countersign.webhook.dependencies import StoreUnwritableError
+from countersign.webhook.dependencies import StoreUnwritableError, WebhookDependencies
 
 _API_TIMEOUT: Final = 4.0
 # Seconds. The API server waits longer for /validate (approved deletions) than for /history.
@@ -52,23 +54,26 @@ _READY_OUTCOMES: Final = (Outcome.APPROVED, Outcome.EXECUTED)
 
 
 class HistoryRecorder:
-    """Decides whether a write gets an entry, and stores it. Implements `DeletionRecorder`."""
+    """Decides whether a write gets an entry, and stores it. Implements `DeletionRecorder`.
+
+    Without `crd_objects`, it copies no objects of a deleted CRD.
+    """
 
     def __init__(
         self,
         api: Api,
-        state: CachedState,
-        clock: Clock,
+        dependencies: WebhookDependencies,
         settings: Settings,
-        writer: HistoryEntryWriter,
+        writer: EntryWriter,
         rule: CopyRule,
         *,
-        crd_objects: CrdObjectCopier,
+        crd_objects: CrdObjectCopier | None,
         creations: CreationLookup,
     ) -> None:
         self._api = api
-        self._state = state
-        self._clock = clock
+        self._state = dependencies.state
+        self._live = dependencies.live
+        self._clock = dependencies.clock
         self._store = get_history_namespace(settings.namespace)
         self._own_namespaces = (settings.namespace, self._store)
         self._with_secrets = settings.history_secrets
@@ -87,8 +92,7 @@ class HistoryRecorder:
         is_approved_or_own = allow.reason in BY_APPROVAL or allow.reason is Reason.OWN_WORK
         if (
             not is_approved_or_own
-            and is_recordable(request, self._own_namespaces)
-            and await self._rule.applies_to(request, snapshot)
+            and await self.needs_copy(request, snapshot)
             and (draft := self._draft_entry(request, snapshot))
         ):
             result = await self._rule.copy_or_deny(
@@ -100,21 +104,45 @@ class HistoryRecorder:
             return result
         return _warn_if_lost(allow, result)
 
+    async def needs_copy(self, request: Request, snapshot: Snapshot) -> bool:
+        """Whether the write, unless it is approved, may proceed only with a copy (copy_rule.py)."""
+        if not is_recordable(request, self._own_namespaces):
+            return False
+        return await self._rule.applies_to(request, snapshot)
+
     async def record_decided_write(
         self, request: Request, allow: AdmissionAnswer
     ) -> AdmissionAnswer:
-        """Record a write that /validate or /rules allows, unless /history certainly records it.
+        """Record a deletion that /validate allows, or an `exec` or `attach` that /rules allows.
 
         Raises CannotDecideError.
         """
-        if not may_be_left_to_decision(request):
+        if not _is_requester_recorded(request, self._state.snapshot()):
             return allow
-        is_approved = allow.reason in BY_APPROVAL
-        if is_approved and request.operation is Operation.DELETE:
+        if _is_exec_or_attach(request):
+            return await self.record_or_deny(replace(request, object=None, old_object=None), allow)
+        if request.operation is not Operation.DELETE:
+            return allow
+        if allow.reason in BY_APPROVAL:
             return allow  # `record_approved_deletion` has recorded it, if it is to be kept.
-        if not is_approved and not _is_requester_recorded(request, self._state.snapshot()):
-            return allow
-        return await self.record_or_deny(request, allow)
+        deletion = await self.read_live_deletion(request)
+        return await self.record_or_deny(deletion, allow) if deletion else allow
+
+    async def read_live_deletion(self, request: Request) -> Request | None:
+        """Return the deletion of the request's object as the API server has it.
+
+        Return None if no such object has the request's UID, or if we may not read its kind. Raises
+        CannotDecideError.
+        """
+        place = locate_object(request)
+        target = Target(place.group, place.version, place.resource, place.name, place.namespace)
+        try:
+            live = await self._live.read_partial(target, timeout=_API_TIMEOUT)
+        except ForbiddenKindError:
+            return None
+        if not request.target_uid or get_uid(live) != request.target_uid:
+            return None
+        return replace(request, operation=Operation.DELETE, object=None, old_object=live)
 
     async def wait_until_deletion_can_be_recorded(
         self, request: Request, approved_request: ChangeRequest | None, max_seconds: float
@@ -166,15 +194,16 @@ class HistoryRecorder:
             )
         ):
             raise StoreUnwritableError(str(fault))
-        if request.operation is not Operation.DELETE:
-            if request.kind != NAMESPACES:
-                return allow
-            # This is an approved update that makes another tool, such as Argo CD, delete the
-            # Namespace. The history webhook will not see that deletion, so record it now. The entry
-            # only counts once the namespace is gone.
-            request = replace(request, operation=Operation.DELETE, object=None)
+        # An approved update of a Namespace can make another tool, such as Argo CD, delete it. The
+        # history webhook will not see that deletion, so record it now. The entry only counts once
+        # the namespace is gone.
+        if request.operation is not Operation.DELETE and request.kind != NAMESPACES:
+            return allow
+        deletion = await self.read_live_deletion(request)
+        if deletion is None:
+            return allow
         why_lost = await self._record_change(
-            request, is_approved=True, reviewers_expect_restore=is_promised
+            deletion, is_approved=True, reviewers_expect_restore=is_promised
         )
         # `undo` restores a PVC from the deletion record, and needs no entry for it.
         return allow if request.kind == PVCS else _warn_if_lost(allow, why_lost)
@@ -199,10 +228,15 @@ class HistoryRecorder:
         """Add what the request alone does not show. For a CRD, this also copies its objects."""
         terminating = await self._is_in_terminating_namespace(request, snapshot)
         entry = draft.entry._replace(terminating=terminating, is_approved=is_approved)
+        # An approved deletion keeps its random name. Otherwise an entry that /history has written
+        # for the same attempt could take its place, which does not say that it was approved.
+        if request.operation is Operation.DELETE and not is_approved:
+            entry = entry._replace(name=name_deletion_entry(entry))
+        draft = draft._replace(entry=entry)
+        if self._crd_objects is None:
+            return draft
         timeout = _WAIT_FOR_APPROVED_CRD_OBJECTS if is_approved else _WAIT_FOR_CRD_OBJECTS
-        return await self._crd_objects.copy_objects(
-            request, snapshot, draft._replace(entry=entry), timeout=timeout
-        )
+        return await self._crd_objects.copy_objects(request, snapshot, draft, timeout=timeout)
 
     async def _is_in_terminating_namespace(self, request: Request, snapshot: Snapshot) -> bool:
         """Whether somebody other than Kubernetes deletes in a namespace that is being deleted."""
@@ -306,6 +340,11 @@ def _warn_if_lost(allow: AdmissionAnswer, why_lost: str) -> AdmissionAnswer:
         return allow
     warning = f"countersign: this change cannot be undone: {why_lost}"
     return replace(allow, warnings=(*allow.warnings, warning))
+
+
+def _is_exec_or_attach(request: Request) -> bool:
+    is_connection = request.operation is Operation.CONNECT and request.kind == PODS
+    return is_connection and request.subresource in ("attach", "exec")
 
 
 def _has_retention_period(request: Request, snapshot: Snapshot) -> bool:

@@ -1,16 +1,20 @@
-"""Says which call records a write, when the API server sends it to the webhook twice.
+"""Says which writes the API server sends to /validate or /rules, besides /history.
 
-The API server calls all validating webhooks in parallel, so /history cannot see the answer of
-/validate or /rules. It does not guess that answer either. It leaves a write to the deciding call
-only if the operator has reported as `InForce` the webhook entry that sends the write there. That
-call then denies the write, or records it (webhook/review.py).
+It calls all validating webhooks in parallel, so /history cannot see the other answers. And any pod
+can post a review to those routes, so they may store nothing that a review contains.
 
+- /history leaves such a deletion to /validate, which reads the object from the API server.
+- Only the review shows what a creation or an update writes. So /history decides on it too, and
+  records it only if that decision allows it.
+
+A write counts only if the operator has reported as `InForce` the webhook entry that sends it there.
 /history records every other write. At worst, an entry then exists twice, or for a write that was
 denied. `undo` detects both (evidence.py), but it could not detect a missing entry.
 """
 
 from typing import Final
 
+from countersign.agent_rules.deployer_suspensions import build_sync_suspension_history_name
 from countersign.agent_rules.table import RULES
 from countersign.api.pod_kinds import POD_CREATING_KINDS
 from countersign.api.protected_kinds import KINDS, NAMESPACES, SCALABLE_KINDS
@@ -24,7 +28,7 @@ from countersign.decision.classify import (
     parse_deletion,
 )
 from countersign.decision.decide import find_environments_requiring_approval
-from countersign.decision.identify import Agent
+from countersign.decision.identify import Actor, Agent
 from countersign.decision.request import Operation, Request
 from countersign.decision.snapshot import Snapshot
 from countersign.kube.document import get_list, get_mapping
@@ -37,17 +41,11 @@ _STATIC_RULES: Final = tuple(rule for rule in RULES if not rule.narrow and not r
 _STATIC_KINDS: Final = frozenset({*KINDS, *POD_CREATING_KINDS})
 
 
-def is_left_to_decision(request: Request, snapshot: Snapshot, profile: Profile) -> bool:
-    """Whether the API server certainly also sends this write to /validate or /rules."""
+def is_sent_to_validate(request: Request, snapshot: Snapshot, profile: Profile) -> bool:
+    """Whether the API server certainly also sends this write to /validate."""
     who = snapshot.identify(request.user)
-    if isinstance(who, Agent) and not any(
-        snapshot.identities[name].in_force for name in who.identities
-    ):
-        return False
-    if isinstance(who, Agent) and _matches_static_rule(request):
-        return any(each.mode is Mode.ENFORCE for each in snapshot.environments.values())
     change = parse_protected_change(request)
-    if change is None:
+    if change is None or not _is_in_force(who, snapshot):
         return False
     try:
         applicable = find_environments_requiring_approval(
@@ -58,15 +56,26 @@ def is_left_to_decision(request: Request, snapshot: Snapshot, profile: Profile) 
     return any(each.mode is Mode.ENFORCE and each.in_force for each in applicable.environments)
 
 
-def may_be_left_to_decision(request: Request) -> bool:
-    """Whether `is_left_to_decision` could be true, whatever another replica has in its cache."""
-    return _matches_static_rule(request) or parse_protected_change(request) is not None
-
-
-def _matches_static_rule(request: Request) -> bool:
+def is_sent_to_rules(request: Request, snapshot: Snapshot) -> bool:
+    """Whether the API server also sends this write to /rules, or else no rule would deny it."""
+    who = snapshot.identify(request.user)
+    if not isinstance(who, Agent) or not _is_in_force(who, snapshot):
+        return False
+    if not any(each.mode is Mode.ENFORCE for each in snapshot.environments.values()):
+        return False
+    if build_sync_suspension_history_name(request):
+        # This entry later lets the agent resume the object, so no denied write may get it.
+        return any(rule.matches_request(request) for rule in RULES)
     return request.kind in _STATIC_KINDS and any(
         rule.matches_request(request) for rule in _STATIC_RULES
     )
+
+
+def _is_in_force(who: Actor, snapshot: Snapshot) -> bool:
+    """False for an agent whom the webhook entries may not select yet."""
+    if not isinstance(who, Agent):
+        return True
+    return any(snapshot.identities[name].in_force for name in who.identities)
 
 
 def parse_protected_change(request: Request) -> Deletion | NamespaceRelabel | None:

@@ -10,7 +10,7 @@ from datetime import datetime
 from http import HTTPStatus
 from typing import Final
 
-from countersign.api.history import INSIDE_POLICY
+from countersign.api.history import INSIDE_POLICY, build_history_name_for_creation
 from countersign.api.names import ANNOTATION_ENVIRONMENTS
 from countersign.features.undo.history.entry import (
     BODY_KEY,
@@ -37,6 +37,18 @@ _TOO_LARGE_MESSAGES: Final = ("request is too large", "larger than max")
 
 def generate_entry_name() -> str:
     return f"change-{secrets.token_hex(6)}"
+
+
+def name_deletion_entry(entry: HistoryEntry) -> str:
+    """Return the name under which every replica writes, and looks for, the entry of a deletion.
+
+    It depends on the minute, so that the entry of last week's failed attempt, which expires sooner,
+    does not count as the copy of today's.
+    """
+    minute = int(entry.at.timestamp()) // 60
+    identity = entry.uid or entry.place.key  # The UID of a huge object may be unreadable.
+    attempt = f"{identity}/{entry.based_on}/{entry.author}/{minute}"
+    return build_history_name_for_creation(attempt, entry.username)
 
 
 def build_entry_config_map(

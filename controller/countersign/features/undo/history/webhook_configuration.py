@@ -6,6 +6,9 @@ Ordinary work is allowed while the webhook is down, except what `build_outage_we
 agents. Objects that are deleted under an approval wait for the webhook, which is the exception to
 invariant 9 of docs/architecture.md. The webhook entry for discarding retained data also
 fails closed.
+
+The error of a failed call shows its path, so no entry with a secret path fails closed. A second
+entry, for READY_PATH, does that in its place.
 """
 
 from collections.abc import Collection, Sequence
@@ -48,7 +51,12 @@ from countersign.kube.cel import (
 )
 from countersign.kube.document import Json
 from countersign.kube.owner import build_owner_reference
-from countersign.policies.matching import build_is_human_cel, build_username_in_cel
+from countersign.policies.data_deletion import GAINS_OWNER_BY_AGENT
+from countersign.policies.matching import (
+    build_is_human_cel,
+    build_is_machine_cel,
+    build_username_in_cel,
+)
 from countersign.policies.objects import (
     GARBAGE_COLLECTORS,
     ClusterConfig,
@@ -59,15 +67,22 @@ from countersign.policies.objects import (
     build_validating_webhook_configuration,
 )
 from countersign.policies.shards import AgentShard
-from countersign.policies.webhooks.destructive_requests import MAX_EXPRESSION_LENGTH
+from countersign.policies.webhooks.destructive_requests import (
+    MAX_EXPRESSION_LENGTH,
+    find_label_selected_environments,
+    match_namespace_leaving_environment,
+)
+from countersign.policies.webhooks.entry import exclude_agents
+from countersign.policies.webhooks.non_agents import PROTECTED_FROM_PEOPLE
 
 PATH: Final = "/history"
 ALWAYS_PATH: Final = "/deletions"
 ALWAYS_CLUSTER_PATH: Final = "/cluster-deletions"
+"""During an upgrade, the previous operator's entries still post here. Remove it in the next release."""
 OPERATORS_PATH: Final = "/operator-deletions"
 """The path for the deletions of operator_scope.py, whose headers get the key `besideApproval`."""
 READY_PATH: Final = "/ready-to-copy"
-"""The path at which the webhook only confirms that it can answer at PATH. It has no secret."""
+"""The path at which the webhook waits until PATH has stored the copy. It has no secret."""
 _NAMESPACE_NAME_LABEL: Final = "kubernetes.io/metadata.name"
 _SCALES: Final = ResourceRule(
     "apps", ["deployments/scale", "replicasets/scale", "statefulsets/scale"], ["UPDATE"]
@@ -219,9 +234,7 @@ def build_history_webhooks(
     if protects_from_people:
         protected_selector = _build_label_selector(
             LABEL_PROTECTED,
-            protection_levels.list_label_values_for_enforce_mode(
-                (ProtectFrom.PEOPLE, ProtectFrom.EVERYONE)
-            ),
+            protection_levels.list_label_values_for_enforce_mode(PROTECTED_FROM_PEOPLE),
         )
         entries.append(
             _build_history_webhook(
@@ -236,18 +249,61 @@ def build_history_webhooks(
                 namespaceSelector=protected_selector,
             )
         )
+    copying = _build_approved_deletion_webhooks(cluster_config, groups, approved_deletions, "-copy")
+    entries += [entry | {"timeoutSeconds": BURST_TIMEOUT} for entry in copying]
+    entries += _build_approved_deletion_webhooks(
+        cluster_config, groups, fail_open_deletions, "-overdue"
+    )
+    waiting = _build_approved_deletion_webhooks(cluster_config, groups, approved_deletions, "")
     return [
-        {**each, "clientConfig": build_client_config(cluster_config, path)}
-        for each in (
-            *entries,
-            *_build_approved_deletion_webhooks(
-                cluster_config, groups, approved_deletions, fail_closed=True
-            ),
-            *_build_approved_deletion_webhooks(
-                cluster_config, groups, fail_open_deletions, fail_closed=False
-            ),
-        )
+        *(entry | {"clientConfig": build_client_config(cluster_config, path)} for entry in entries),
+        *(_make_wait_for_copy(cluster_config, entry) for entry in waiting),
     ]
+
+
+def _make_wait_for_copy(cluster_config: ClusterConfig, entry: Json) -> Json:
+    """Return the webhook entry as one that fails closed, and has no secret in its path."""
+    return entry | {
+        "clientConfig": build_client_config(cluster_config, READY_PATH + OUTAGE_HINT_PATH),
+        "failurePolicy": "Fail",
+        "timeoutSeconds": BURST_TIMEOUT,
+    }
+
+
+def build_relabel_webhooks(
+    cluster_config: ClusterConfig,
+    agent_shards: Sequence[AgentShard],
+    environments: Sequence[ProtectedEnvironment],
+    path: str,
+) -> list[Json]:
+    """Build the entry for a person's or machine's update that takes a namespace out of protection.
+
+    The entry `people` misses that, since the API server selects a Namespace by its new labels.
+    """
+    conditions = []
+    for is_requester, protect_from in (
+        (build_is_human_cel(), PROTECTED_FROM_PEOPLE),
+        (build_is_machine_cel(), (ProtectFrom.EVERYONE,)),
+    ):
+        enforcing = [
+            environment
+            for environment in find_label_selected_environments(environments)
+            if environment.mode is Mode.ENFORCE and environment.protect_from in protect_from
+        ]
+        if enforcing:
+            leaves = match_namespace_leaving_environment(enforcing)
+            conditions.append(join_with_and(is_requester, leaves))
+    if not conditions:
+        return []
+    entry = _build_history_webhook(
+        cluster_config,
+        "relabels",
+        [ResourceRule("", ["namespaces"], ["UPDATE"]).render()],
+        join_with_or(*conditions),
+        clientConfig=build_client_config(cluster_config, path),
+    )
+    entry["matchConditions"] += exclude_agents(agent_shards)
+    return [entry]
 
 
 def build_outage_webhooks(
@@ -258,11 +314,10 @@ def build_outage_webhooks(
     *,
     denies_all_writes: bool,
 ) -> list[Json]:
-    """Build the entries that deny agents' deletions while the webhook cannot copy the objects.
+    """Build the entries that let agents' deletions pass only once their copies are stored.
 
-    The entries that record cannot fail closed themselves, because the error of a failed call shows
-    the agent their secret path. These have a shorter timeout, so that a webhook which answers them
-    late still has time for the copy. `denies_all_writes` is `history.failurePolicy=Fail`.
+    They also select an update that adds an owner, with which Kubernetes may delete the object.
+    `denies_all_writes` is `history.failurePolicy=Fail`.
     """
     groups = sorted({*api_groups} - UNSEEN_GROUPS)
     ours = {cluster_config.namespace, get_history_namespace(cluster_config.namespace)}
@@ -280,13 +335,18 @@ def build_outage_webhooks(
         rules = _build_deletion_rules(groups, scope)
         selector = _select_covered_namespaces(copying, snapshot, ours)
         conditions = [negate(join_with_or(_IS_DRY_RUN, _IS_TERMINATING, _IS_RECREATED))]
+        # Gardener does not hibernate a cluster in which these updates fail closed.
+        if not cluster_config.may_hibernate:
+            rules = [rule | {"operations": ["DELETE", "UPDATE"]} for rule in rules]
+            is_deletion = build_operation_in_cel("DELETE")
+            conditions.append(join_with_or(is_deletion, GAINS_OWNER_BY_AGENT.cel))
         if cluster_config.history_omits_secrets:
             conditions.append(
                 'request.resource.group != "" || request.resource.resource != "secrets"'
             )
     if not selector:
         return []
-    return [
+    entries = [
         _build_history_webhook(
             cluster_config,
             f"outage-{index}",
@@ -294,12 +354,10 @@ def build_outage_webhooks(
             shard.match_except_controllers_cel,
             *conditions,
             namespaceSelector=selector,
-            clientConfig=build_client_config(cluster_config, READY_PATH + OUTAGE_HINT_PATH),
-            failurePolicy="Fail",
-            timeoutSeconds=_DELETION_TIMEOUT,
         )
         for index, shard in enumerate(agent_shards)
     ]
+    return [_make_wait_for_copy(cluster_config, entry) for entry in entries]
 
 
 def _select_covered_namespaces(
@@ -350,8 +408,7 @@ def _build_approved_deletion_webhooks(
     cluster_config: ClusterConfig,
     api_groups: Sequence[str],
     approved_deletions: ApprovedDeletionTargets,
-    *,
-    fail_closed: bool,
+    suffix: str,
 ) -> list[Json]:
     """Build the webhook entries for the objects that approved deletions remove.
 
@@ -360,8 +417,6 @@ def _build_approved_deletion_webhooks(
     """
     ours = {cluster_config.namespace, get_history_namespace(cluster_config.namespace)}
     entries = []
-    suffix = "" if fail_closed else "-overdue"
-    terms = {"failurePolicy": "Fail", "timeoutSeconds": 10} if fail_closed else {}
     scope = "*" if "" in approved_deletions.owner_namespaces else "Namespaced"
     deleted = _build_webhook_rules(RECORDED_CORE_RESOURCES, api_groups, ["DELETE"], scope)
     namespaces = sorted(approved_deletions.namespaces - ours)
@@ -383,7 +438,6 @@ def _build_approved_deletion_webhooks(
                 inside,
                 lasting,
                 namespaceSelector=_build_label_selector(_NAMESPACE_NAME_LABEL, namespaces),
-                **terms,
             )
         )
     if around := approved_deletions.owner_namespaces - ours:
@@ -404,7 +458,6 @@ def _build_approved_deletion_webhooks(
                 owned,
                 lasting,
                 namespaceSelector=where,
-                **terms,
             )
         )
     return entries

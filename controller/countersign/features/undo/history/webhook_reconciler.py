@@ -15,7 +15,6 @@ from countersign.features.undo.history.always_scope import AlwaysScope, list_unr
 from countersign.features.undo.history.approved_deletions import ApprovedDeletionScope
 from countersign.features.undo.history.operator_scope import OperatorScope
 from countersign.features.undo.history.webhook_configuration import (
-    ALWAYS_CLUSTER_PATH,
     ALWAYS_PATH,
     OPERATORS_PATH,
     ApprovedDeletionTargets,
@@ -27,6 +26,7 @@ from countersign.features.undo.history.webhook_configuration import (
     build_history_webhooks,
     build_operators_webhook,
     build_outage_webhooks,
+    build_relabel_webhooks,
     build_retained_data_discard_webhook,
 )
 from countersign.features.undo.volumes.record import DeletionRecord
@@ -165,6 +165,8 @@ class HistoryWebhookReconciler:
                 path=path,
                 protects_from_people=protects_from_people,
             )
+            environments = tuple(snapshot.environments.values())
+            webhooks += build_relabel_webhooks(cluster_config, shards, environments, path)
             webhooks += build_outage_webhooks(
                 cluster_config,
                 shards,
@@ -251,7 +253,7 @@ class HistoryWebhookReconciler:
             webhooks.append(build_operators_webhook(cluster_config, groups, names, path))
         default = snapshot.default_environment
         if default and default.records_every_deletion:
-            path = build_history_webhook_url_path(snapshot, own_namespace, ALWAYS_CLUSTER_PATH)
+            path = build_history_webhook_url_path(snapshot, own_namespace, ALWAYS_PATH)
             webhooks += build_always_cluster_webhooks(cluster_config, groups, path)
         is_away = self._get_unanswered_seconds() >= _OUTAGE_TOLERATED
         return [adapt_to_bursts(entry, is_webhook_away=is_away) for entry in webhooks]
