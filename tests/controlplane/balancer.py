@@ -25,15 +25,22 @@ def two_replicas(cluster: RunningCluster) -> Iterator[ApiProxy]:
         cluster.api_proxy() as proxy,
         cluster.extra_webhook() as first,
         cluster.extra_webhook(COUNTERSIGN_API_SERVER=proxy.url) as second,
+        serving_with(cluster, [first.base, second.base]),
     ):
-        cluster.stop_webhook()
-        try:
-            with _balance(cluster, (first.base, second.base)):
-                cluster.wait_in_force()
-                yield proxy
-        finally:
-            cluster.start_webhook()
+        yield proxy
+
+
+@contextlib.contextmanager
+def serving_with(cluster: RunningCluster, replicas: Sequence[str]) -> Iterator[None]:
+    """Replaces the installed webhook by the replicas at these addresses."""
+    cluster.stop_webhook()
+    try:
+        with _balance(cluster, replicas):
             cluster.wait_in_force()
+            yield
+    finally:
+        cluster.start_webhook()
+        cluster.wait_in_force()
 
 
 @contextlib.contextmanager
@@ -44,7 +51,11 @@ def _balance(cluster: RunningCluster, replicas: Sequence[str]) -> Iterator[None]
         def do_POST(self) -> None:
             body = self.rfile.read(int(self.headers["Content-Length"]))
             headers = {"Content-Type": self.headers["Content-Type"]}
-            answer = client.post(random.choice(replicas) + self.path, content=body, headers=headers)
+            url = random.choice(replicas) + self.path
+            try:
+                answer = client.post(url, content=body, headers=headers)
+            except httpx.TransportError:
+                return  # The replica has died, so its caller gets no answer.
             self.send_response(answer.status_code)
             self.send_header("Content-Type", "application/json")
             self.send_header("Content-Length", str(len(answer.content)))

@@ -2,6 +2,8 @@
 cluster a test can disrupt, or the web UI.
 """
 
+import os
+import signal
 from pathlib import Path
 from typing import Any, Self
 
@@ -54,6 +56,9 @@ class ExtraProcess:
 
     def decisions(self) -> list[dict[str, Any]]:
         return jsonlines.read(self._output)
+
+    def kill(self) -> None:
+        os.kill(processes.read_pid_file(self._record).pid, signal.SIGKILL)
 
     def stop(self) -> None:
         processes.stop(self._record)

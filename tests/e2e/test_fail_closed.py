@@ -79,6 +79,9 @@ def test_agent_deletes_nothing_that_would_have_been_copied(cluster, precious):
         denial = cluster.delete("kiro", url).message
         assert "tell-a-human" in denial
         assert secret not in denial
+    owner = {"apiVersion": "v1", "kind": "ConfigMap", "name": "none", "uid": "none"}
+    owned = cluster.patch("kiro", f"{configs}/hers", {"metadata": {"ownerReferences": [owner]}})
+    assert "tell-a-human" in owned.message
     cluster.patch("kiro", f"{configs}/hers", {"data": {"a": "b"}}).passed()
     cluster.delete("alice", f"{configs}/hers").passed()
 
