@@ -79,6 +79,8 @@ class ApiResponse:
     status: int
     body: Json
     warnings: list[str]
+    priority_level_uid: str = ""
+    """The PriorityLevelConfiguration in which the API server queued the request."""
 
     @property
     def ok(self) -> bool:
@@ -225,6 +227,7 @@ class Api:
             response.status_code,
             _decode_body(response),
             [_parse_warning_header(text) for text in response.headers.get_list("warning")],
+            response.headers.get("X-Kubernetes-PF-PriorityLevel-UID", ""),
         )
 
     def text(self, url: str) -> str:

@@ -51,11 +51,37 @@ def test_agents_parallel_deletions_do_not_crowd_out_their_own_copies(cluster):
     namespace = cluster.namespace()
     urls = [create_config_map(cluster, namespace) for _ in range(16)]
     agent = cluster.api_as("kiro")
-    # This stands in for Kubernetes' FlowSchema `service-accounts`, whose precedence is 9000.
-    with crowding(cluster, shares=1, precedence=8999), ThreadPoolExecutor(len(urls)) as pool:
+    # This stands in for Kubernetes' FlowSchema `service-accounts`, but also takes agents' deletions.
+    with crowding(cluster, shares=1, precedence=7999), ThreadPoolExecutor(len(urls)) as pool:
         for answer in pool.map(lambda url: agent.request("DELETE", url), urls):
             answer.passed()
         assert len(list_entries(cluster, namespace)) == len(urls)
+
+
+def test_only_agents_deletions_queue_in_their_priority_level(cluster):
+    level = cluster.api.get(f"{FLOW}/prioritylevelconfigurations/countersign-deletions")
+    missing = path("configmaps", "missing", namespace="default")
+    username = unique_name("agent")
+
+    def is_queued(method, user):
+        # The API server chooses the level before it authorizes the request.
+        answer = cluster.api_as(user).request(method, missing)
+        return answer.priority_level_uid == level["metadata"]["uid"]
+
+    cluster.new_human(f"{username}@example.com")
+    subjects = [{"kind": "User", "name": f"{username}@example.com"}, {"kind": "Group", "name": "*"}]
+    assert not is_queued("DELETE", username)
+    with cluster.api.temporary(path("agentidentities"), cluster.identity(username, subjects)):
+        waiting.until(
+            lambda: is_queued("DELETE", username), "the new agent's deletions were to queue"
+        )
+        assert is_queued("DELETE", "kiro")
+        assert not is_queued("GET", "kiro")
+        assert not is_queued("DELETE", "alice")
+        assert not is_queued("DELETE", "robot")
+    waiting.until(
+        lambda: not is_queued("DELETE", username), "the former agent was to leave the level"
+    )
 
 
 @pytest.mark.nightly(reason="waits for recording to end")

@@ -9,8 +9,8 @@ run only in the leader (`leader_election.py`):
    It also reports whether the API server reaches the webhook (`webhook_probe.py`).
 2. The second reports and cleans up. It writes the status of ChangeRequests (`change_request/`),
    reports lost protection (`protection/`) and break-glass (`break_glass.py`), and deletes expired
-   segments of the decision log (`stored_log.py`). It also creates the webhook's priority level
-   (`webhook_priority.py`).
+   segments of the decision log (`stored_log.py`). It also creates the priority levels of the
+   webhook and of agents' deletions (`webhook_priority.py`).
 3. The third verifies, reports and ends the suspensions of agents (`suspensions.py`).
 
 Outside the loops, `handlers.py` passes kopf's watch events to the cache, `watch_health.py` reports

@@ -322,6 +322,8 @@ def build_subject(kind, name, namespace="", **more):
         (build_subject(SubjectKind.GROUP, "ai-agents"), {"name": "ai-agents"}),
         (build_subject(SubjectKind.USER, "kiro@example.com"), {"name": "kiro@example.com"}),
         (build_subject(SubjectKind.USER, "kiro-*"), None),
+        (build_subject(SubjectKind.GROUP, "*"), None),
+        (build_subject(SubjectKind.SERVICE_ACCOUNT, "no..name", "agents"), None),
         (build_subject(SubjectKind.USER, "alice", groups=("assisted",)), None),
         (build_subject(SubjectKind.USER, "alice", extra={"agent": ("yes",)}), None),
     ],

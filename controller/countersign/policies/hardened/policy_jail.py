@@ -22,6 +22,7 @@ from typing import Final
 from countersign.api.types import AgentIdentity, Subject, SubjectKind
 from countersign.decision.identify import is_glob
 from countersign.kube.document import Json
+from countersign.kube.syntax import is_dns_subdomain
 from countersign.policies.objects import AdmissionObject, ClusterConfig, build_flow_control_object
 
 NAME: Final = "countersign-jail"
@@ -39,12 +40,7 @@ def build_policy_write_throttle(
 
     Return nothing if `policy_jail` is off, or if a FlowSchema can match no agent.
     """
-    subjects = [
-        flow_subject
-        for identity in identities
-        for subject in identity.subjects
-        if (flow_subject := _to_flow_schema_subject(subject)) is not None
-    ]
+    subjects = list_flow_schema_subjects(identities)
     if not cluster_config.jail or not subjects:
         return []
     level = {
@@ -63,7 +59,7 @@ def build_policy_write_throttle(
     schema = {
         "priorityLevelConfiguration": {"name": NAME},
         "matchingPrecedence": PRECEDENCE,
-        "rules": [{"subjects": _deduplicate_subjects(subjects), "resourceRules": [rule]}],
+        "rules": [{"subjects": subjects, "resourceRules": [rule]}],
     }
     # The priority level comes first, since the API server ignores a FlowSchema whose level does not
     # exist.
@@ -71,6 +67,16 @@ def build_policy_write_throttle(
         build_flow_control_object(cluster_config, "PriorityLevelConfiguration", NAME, level),
         build_flow_control_object(cluster_config, "FlowSchema", NAME, schema),
     ]
+
+
+def list_flow_schema_subjects(identities: Iterable[AgentIdentity]) -> list[Json]:
+    """The agents' subjects that a FlowSchema can express, without duplicates."""
+    subjects = {}
+    for identity in identities:
+        for subject in identity.subjects:
+            if flow_subject := _to_flow_schema_subject(subject):
+                subjects[str(flow_subject)] = flow_subject
+    return list(subjects.values())
 
 
 def can_flow_schema_throttle_agent(identity: AgentIdentity) -> bool:
@@ -86,6 +92,12 @@ def _to_flow_schema_subject(subject: Subject) -> Json | None:
     if subject.groups or subject.extra:
         return None
     match subject.kind:
+        case SubjectKind.SERVICE_ACCOUNT if subject.name != "*" and not is_dns_subdomain(
+            subject.name
+        ):
+            return None  # The API server would reject the FlowSchema, for all agents.
+        case SubjectKind.GROUP if subject.name == "*":
+            return None  # In a FlowSchema, this name matches everybody.
         case SubjectKind.SERVICE_ACCOUNT:
             return {
                 "kind": "ServiceAccount",
@@ -97,7 +109,3 @@ def _to_flow_schema_subject(subject: Subject) -> Json | None:
             return (
                 None if is_glob(subject.name) else {"kind": "User", "user": {"name": subject.name}}
             )
-
-
-def _deduplicate_subjects(subjects: Iterable[Json]) -> list[Json]:
-    return list({str(subject): subject for subject in subjects}.values())
