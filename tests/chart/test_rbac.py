@@ -291,7 +291,6 @@ def test_operator_may_change_only_its_own_admission_policies_and_webhook_configu
             ),
         )
     }
-    of_previous_release = {"countersign-label-3", "countersign-protected-metadata"}
     held = {
         grant
         for grant in get_role_grants(chart, "countersign-operator")
@@ -306,9 +305,7 @@ def test_operator_may_change_only_its_own_admission_policies_and_webhook_configu
         }
         assert kept <= names, "all but the one configuration, which is always there, may have to go"
         unknown = {name for _, name in names} - {name for _, name in compiled}
-        assert unknown == of_previous_release | (
-            {"countersign-deletions"} if verb == "patch" else set()
-        )
+        assert unknown == ({"countersign-deletions"} if verb == "patch" else set())
     made = {(kind, verb) for kind, _ in compiled for verb in (*READS, "create")}
     assert {grant[1:3] for grant in held if not grant[3]} == made
 

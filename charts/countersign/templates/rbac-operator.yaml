@@ -152,11 +152,6 @@ rules:
   - mutatingadmissionpolicybindings
   resourceNames: [countersign-label]
   verbs: [patch, delete]
-# The previous release has these, and the operator deletes them after the upgrade. Remove this rule in the next release.
-- apiGroups: [admissionregistration.k8s.io]
-  resources: [validatingadmissionpolicies, validatingadmissionpolicybindings]
-  resourceNames: [countersign-label-3, countersign-protected-metadata]
-  verbs: [patch, delete]
 - apiGroups: [rbac.authorization.k8s.io]
   resources: [clusterroles]
   resourceNames: [countersign-operator, countersign-webhook]
