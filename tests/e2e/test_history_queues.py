@@ -69,6 +69,7 @@ def test_only_agents_deletions_queue_in_their_priority_level(cluster):
         return answer.priority_level_uid == level["metadata"]["uid"]
 
     cluster.new_human(f"{username}@example.com")
+    machine = cluster.new_service_account(unique_name("pipeline"), namespace=cluster.namespace())
     subjects = [{"kind": "User", "name": f"{username}@example.com"}, {"kind": "Group", "name": "*"}]
     assert not is_queued("DELETE", username)
     with cluster.api.temporary(path("agentidentities"), cluster.identity(username, subjects)):
@@ -78,7 +79,7 @@ def test_only_agents_deletions_queue_in_their_priority_level(cluster):
         assert is_queued("DELETE", "kiro")
         assert not is_queued("GET", "kiro")
         assert not is_queued("DELETE", "alice")
-        assert not is_queued("DELETE", "robot")
+        assert not is_queued("DELETE", machine)
     waiting.until(
         lambda: not is_queued("DELETE", username), "the former agent was to leave the level"
     )
