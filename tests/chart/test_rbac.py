@@ -24,6 +24,8 @@ from countersign.api.types import (
     Suspension,
 )
 from countersign.cache.used_pvcs import WORKLOAD_KINDS
+from countersign.cli.cluster.access import RbacObjects
+from countersign.cli.commands.doctor.secret_readers import check_secret_readers
 from countersign.decision.write_access_selectors import MAX_LABEL_SELECTORS
 from countersign.operator.protection.compile import build_admission_objects
 from countersign.policies.objects import ClusterConfig
@@ -48,6 +50,12 @@ GROUP = "kube-countersign.dev"
 
 def list_roles(chart: Chart) -> list[dict[str, Any]]:
     return [obj for obj in chart.objects() if obj["kind"] in {"ClusterRole", "Role"}]
+
+
+def test_doctor_takes_none_of_the_charts_bindings_for_a_foreign_one(chart: Chart) -> None:
+    bindings = [obj for obj in chart.objects() if obj["kind"] == "RoleBinding"]
+    rbac = RbacObjects(list_roles(chart), bindings)
+    assert list(check_secret_readers(NAMESPACE, rbac)) == []
 
 
 def test_roles_have_no_wildcards_or_non_resource_urls(chart: Chart) -> None:

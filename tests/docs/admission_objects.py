@@ -120,7 +120,7 @@ _POLICIES = {
         ),
         "agents-inside": (
             "Always",
-            "Denies agents' writes to Countersign's namespaces, and lets only `discard` delete what `undo` needs there. It also denies a write that drops the labels by which `undo` finds it.",
+            "Denies agents' writes to Countersign's namespaces, and lets only `discard` delete what `undo` needs there. It also denies a write that drops the labels by which `undo` finds it, and [foreign RoleBindings](#rolebindings-in-countersigns-namespaces) in the history's namespace.",
         ),
         "agent-tokens": (
             "With agents",

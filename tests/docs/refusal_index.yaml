@@ -198,6 +198,8 @@ ChangeRequests and Approvals:
 Objects that `undo` needs:
 - Countersign needs this object for `undo`, although no pod uses it
 - The namespace countersign-history holds the copies that `undo` restores
+RoleBindings in the history's namespace:
+- This RoleBinding could give access to the copies of Secrets
 Another webhook removes labels or annotations:
 - Countersign cannot store this for `undo`, because a mutating webhook or policy
 - Nobody can approve this deletion, because a mutating webhook or policy

@@ -6,7 +6,7 @@ from dataclasses import replace
 import pytest
 
 from countersign.api.history import DISCARD_OPTION, ENTRY_KEY, METADATA_DROPPED
-from countersign.api.names import ANNOTATION_ENVIRONMENTS, GROUP, LABEL_KEPT
+from countersign.api.names import ANNOTATION_ENVIRONMENTS, GROUP, LABEL_KEPT, RBAC
 from countersign.features.undo.history.entry import DELETE, HistoryEntry, ObjectLocation
 from countersign.features.undo.history.storage import (
     build_entry_config_map,
@@ -98,3 +98,76 @@ def test_only_discard_the_operator_and_kubernetes_delete_undo_data(document, res
     controllers = ("namespace-controller", "generic-garbage-collector")
     for user in (OPERATOR, *(f"system:serviceaccount:kube-system:{name}" for name in controllers)):
         assert not collect_denials(AGENTS_ONLY, replace(deletion, user=user))
+
+
+DEVELOPERS = {"apiGroup": RBAC, "kind": "Group", "name": "developers"}
+INTERNS = DEVELOPERS | {"name": "interns"}
+EXCLUDE_BOTH = "Exclude the namespaces countersign and countersign-history"
+
+
+def build_binding(role, *subjects):
+    """`role` is written as in `ClusterRole/edit`. The API server omits an empty list of subjects."""
+    kind, _, name = role.partition("/")
+    binding = build_object("team") | {"roleRef": {"apiGroup": RBAC, "kind": kind, "name": name}}
+    return binding | ({"subjects": list(subjects)} if subjects else {})
+
+
+def bind(new, old=None, *, namespace="countersign-history", group=RBAC):
+    operation = "CREATE" if old is None else "DELETE" if new is None else "UPDATE"
+    request = SimulatedRequest(ALICE, operation, "rolebindings", new, old, group, namespace)
+    return " ".join(collect_denials(AGENTS_ONLY, request))
+
+
+@pytest.mark.parametrize(
+    "role",
+    [
+        "ClusterRole/edit",
+        "ClusterRole/countersign-agent-secrets",
+        "Role/developer",
+        "Role/countersigned",
+        "Role/system:deployer",
+    ],
+)
+def test_foreign_role_is_not_bound_in_the_historys_namespace(role):
+    binding = build_binding(role, DEVELOPERS)
+    assert EXCLUDE_BOTH in bind(binding)
+    assert bind(binding, namespace="countersign") == "", "monitoring needs bindings there"
+    assert bind(binding, namespace="shop") == ""
+
+
+@pytest.mark.parametrize(
+    "role",
+    [
+        "Role/countersign-history-reader",
+        "Role/countersign-incident-response",
+        "ClusterRole/system:deployer",
+        "ClusterRole/system:image-builder",
+        "ClusterRole/system:image-puller",
+    ],
+)
+def test_our_roles_and_openshifts_are_bound_in_the_historys_namespace(role):
+    assert bind(build_binding(role, DEVELOPERS)) == ""
+
+
+@pytest.mark.parametrize(
+    ("before", "after", "is_denied"),
+    [
+        ([], [DEVELOPERS], True),
+        ([DEVELOPERS], [DEVELOPERS, INTERNS], True),
+        ([DEVELOPERS], [INTERNS], True),
+        ([DEVELOPERS], [DEVELOPERS | {"kind": "User"}], True),
+        ([DEVELOPERS, INTERNS], [INTERNS, DEVELOPERS], False),
+        ([DEVELOPERS, INTERNS], [INTERNS], False),
+        ([DEVELOPERS], [], False),
+    ],
+)
+def test_existing_foreign_binding_only_loses_subjects(before, after, is_denied):
+    old = build_binding("ClusterRole/edit", *before)
+    new = build_binding("ClusterRole/edit", *after)
+    assert (EXCLUDE_BOTH in bind(new, old)) is is_denied
+    assert bool(bind(new, old)) is is_denied
+    assert bind(None, old) == ""
+
+
+def test_custom_resource_of_the_same_name_is_no_role_binding():
+    assert bind(build_binding("ClusterRole/edit", DEVELOPERS), group="example.com") == ""

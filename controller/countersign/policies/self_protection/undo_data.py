@@ -14,7 +14,7 @@ from countersign.api.history import (
     RECORD_KEY,
     get_history_namespace,
 )
-from countersign.api.names import ANNOTATION_ENVIRONMENTS, LABEL_HISTORY, LABEL_KEPT
+from countersign.api.names import ANNOTATION_ENVIRONMENTS, LABEL_HISTORY, LABEL_KEPT, RBAC
 from countersign.kube.cel import (
     join_with_and,
     join_with_or,
@@ -32,6 +32,8 @@ from countersign.policies.objects import (
 )
 
 _LISTS_VOLUMES: Final = '"volumes":[{'  # in a record's canonical JSON
+# OpenShift binds these ClusterRoles in every namespace, to that namespace's own ServiceAccounts.
+_OPENSHIFT_ROLES: Final = ("system:deployer", "system:image-builder", "system:image-puller")
 
 
 def build_undo_data_validations(cluster_config: ClusterConfig) -> list[Json]:
@@ -46,7 +48,34 @@ def build_undo_data_validations(cluster_config: ClusterConfig) -> list[Json]:
             negate(_build_drops_metadata_cel(cluster_config)),
             f"Countersign cannot store this for `undo`, because {METADATA_DROPPED}. Exclude the namespaces {ours} from it.",
         ),
+        build_validation(
+            negate(_build_shares_history_cel(cluster_config)),
+            "This RoleBinding could give access to the copies of Secrets from all namespaces. "
+            f"Exclude the namespaces {ours} from the tool that creates it. "
+            "To grant access on purpose, bind a Role whose name begins with countersign-, such as countersign-history-reader.",
+        ),
     ]
+
+
+def _build_shares_history_cel(cluster_config: ClusterConfig) -> str:
+    """Return CEL that matches a new subject for a foreign role in the history's namespace.
+
+    A policy cannot read the role's rules, so its name decides. Our ClusterRoles count as foreign,
+    because some of them read Secrets.
+    """
+    is_allowed_role = join_with_or(
+        'object.roleRef.kind == "Role" && object.roleRef.name.startsWith("countersign-")',
+        f'object.roleRef.kind == "ClusterRole" && object.roleRef.name in {quote_string_list(_OPENSHIFT_ROLES)}',
+    )
+    is_new_subject = "oldObject == null || !(subject in oldObject.?subjects.orValue([]))"
+    return join_with_and(
+        build_operation_in_cel("CREATE", "UPDATE"),
+        f"request.resource.group == {quote_string(RBAC)}",
+        build_resource_in_cel(["rolebindings"]),
+        f"request.namespace == {quote_string(get_history_namespace(cluster_config.namespace))}",
+        negate(is_allowed_role),
+        f"object.?subjects.orValue([]).exists(subject, {is_new_subject})",
+    )
 
 
 def _build_cleaner_deletes_undo_data_cel(cluster_config: ClusterConfig) -> str:

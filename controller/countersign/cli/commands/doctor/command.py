@@ -165,6 +165,7 @@ def collect_findings(
         check_deletion_is_denied,
         has_webhook_configuration,
     )
+    from countersign.cli.commands.doctor.secret_readers import check_secret_readers  # noqa: PLC0415  # It needs the schemas too
     from countersign.cli.commands.doctor.tokens import check_token_secrets  # noqa: PLC0415  # It needs the schemas too
     from countersign.cli.commands.doctor.unregistered import check_unregistered_agents  # noqa: PLC0415  # It needs the schemas too
     from countersign.cli.registering.write_access_gaps import check_write_access  # noqa: PLC0415  # It needs the schemas too
@@ -278,6 +279,7 @@ def collect_findings(
         *check_agents_access_to_gitops_secrets(agents, objects.service_accounts),
         *check_write_access(environments, identities, namespaces, rbac),
         *check_token_secrets(objects, rbac),
+        *check_secret_readers(own_namespace, rbac),
         *check_pod_security(objects, rbac),
         *_check_privileged_accounts(environments),
     ]
