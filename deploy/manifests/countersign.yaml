@@ -424,7 +424,7 @@ rules:
 - apiGroups: [""]
   resources: [events]
   verbs: [create]
-# --- The webhook's priority level, and the FlowSchema that throttles agents' writes to admission policies (the value policyJail).
+# --- The priority levels of the webhook and of agents' deletions, and the FlowSchema that throttles agents' writes to admission policies (the value policyJail).
 - apiGroups: [flowcontrol.apiserver.k8s.io]
   resources: [flowschemas, prioritylevelconfigurations]
   verbs: [get, list, watch, create]
@@ -432,6 +432,8 @@ rules:
   resources: [flowschemas, prioritylevelconfigurations]
   resourceNames: [countersign-jail]
   verbs: [patch, delete]
+# To update the list of agents whose deletions queue.
+- {apiGroups: [flowcontrol.apiserver.k8s.io], resources: [flowschemas], resourceNames: [countersign-deletions], verbs: [patch]}
 # --- Admission policies and webhook configurations. RBAC cannot limit `create` by name, but the operator can change and delete only its own.
 - apiGroups: [admissionregistration.k8s.io]
   resources:
@@ -561,11 +563,6 @@ rules:
   - mutatingadmissionpolicies
   - mutatingadmissionpolicybindings
   resourceNames: [countersign-label]
-  verbs: [patch, delete]
-# The previous release has these, and the operator deletes them after the upgrade. Remove this rule in the next release.
-- apiGroups: [admissionregistration.k8s.io]
-  resources: [validatingadmissionpolicies, validatingadmissionpolicybindings]
-  resourceNames: [countersign-label-3, countersign-protected-metadata]
   verbs: [patch, delete]
 - apiGroups: [rbac.authorization.k8s.io]
   resources: [clusterroles]

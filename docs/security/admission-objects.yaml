@@ -4207,6 +4207,22 @@ admissionObjects:
         Countersign cannot store this for `undo`, because a mutating webhook or policy removes Countersign's labels or
         annotations. Exclude the namespaces countersign and countersign-history from it.
       reason: Forbidden
+    - expression: >-
+        !((request.operation in ["CREATE", "UPDATE"])
+        && (request.resource.group == "rbac.authorization.k8s.io")
+        && (request.resource.resource in ["rolebindings"])
+        && (request.namespace == "countersign-history")
+        && (!((object.roleRef.kind == "Role"
+        && object.roleRef.name.startsWith("countersign-"))
+        || (object.roleRef.kind == "ClusterRole"
+        && object.roleRef.name in ["system:deployer", "system:image-builder", "system:image-puller"])))
+        && (object.?subjects.orValue([]).exists(subject, oldObject == null
+        || !(subject in oldObject.?subjects.orValue([])))))
+      message: >-
+        This RoleBinding could give access to the copies of Secrets from all namespaces. Exclude the namespaces countersign and
+        countersign-history from the tool that creates it. To grant access on purpose, bind a Role whose name begins with
+        countersign-, such as countersign-history-reader.
+      reason: Forbidden
 - apiVersion: admissionregistration.k8s.io/v1
   kind: ValidatingAdmissionPolicyBinding
   metadata:
