@@ -866,3 +866,14 @@ def test_bypass_is_a_failure_only_with_agent_writes():
     cluster.put(build_environment("gold", agentWrites="OnApproval", namespaces=gold))
     [failure] = get_messages(collect_findings(cluster, NOW), FindingState.FAILED)
     assert "bypass agentWrites in environment gold" in failure
+
+
+def test_doctor_names_a_foreign_binding_that_reads_the_historys_secrets():
+    reads_secrets = {"apiGroups": [""], "resources": ["secrets"], "verbs": ["get"]}
+    role = build_object("ClusterRole", "edit") | {"rules": [reads_secrets]}
+    binding = build_object("RoleBinding", "developers", namespace="guards-history") | {
+        "roleRef": {"kind": "ClusterRole", "name": "edit"},
+        "subjects": [{"kind": "Group", "name": "developers"}],
+    }
+    details = [finding.details for finding in collect_findings(build_cluster(role, binding), NOW)]
+    assert ("RoleBinding/developers in guards-history (ClusterRole/edit)",) in details
