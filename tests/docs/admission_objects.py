@@ -67,9 +67,11 @@ _WEBHOOKS = {
     HISTORY: {
         "agents-N": "An agent deletes an object.",
         "writes-N": "An agent creates, changes or evicts an object.",
-        "outage-N": "An agent's deletion needs a copy. With `history.failurePolicy=Fail`, any of its writes.",
+        "outage-N": "An agent's deletion must wait for its copy, or its update adds an owner. With `history.failurePolicy=Fail`, any of its writes.",
         "people": "A person writes in a namespace where people's requests require approval.",
-        "(namespaces|dependents)": "An object is deleted as part of an approved deletion. This includes deletions by Kubernetes' own controllers.",
+        "relabels": "A person or a machine needs approval to take a namespace out of an environment.",
+        "(namespaces|dependents)-copy": "An object is deleted as part of an approved deletion. This includes deletions by Kubernetes' own controllers.",
+        "(namespaces|dependents)": "Such a deletion must wait for its copy.",
         "(namespaces|dependents)-overdue": "An approved deletion has waited for the webhook for an hour, and may now continue without being recorded.",
         "operators": "A ServiceAccount deletes an object [beside an approved deletion](../reference/change-history.md#what-an-operator-deletes).",
         "always": "Anybody deletes an object in an environment with `recordDeletions: Always`.",
@@ -169,6 +171,10 @@ def compile_objects() -> Iterator[Mapping[str, Any]]:
         ),
         build_environment(
             "gold", selector=Selector({"tier": "gold"}), agent_writes=AgentWrites.ON_APPROVAL
+        ),
+        replace(
+            build_environment("silver", selector=Selector({"tier": "silver"})),
+            protect_from=ProtectFrom.PEOPLE,
         ),
     )
     for mutating, may_hibernate in product((True, False), repeat=2):
