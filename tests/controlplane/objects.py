@@ -133,7 +133,7 @@ def volume(name: str, *, policy: str = "Retain", remote: bool = False, **spec: A
     disk = (
         {"csi": {"driver": "disk.example.com", "volumeHandle": name}}
         if remote
-        else {"hostPath": {"path": "/nonexistent"}}
+        else {"hostPath": {"path": f"/nonexistent/{name}"}}
     )
     spec |= {
         "capacity": {"storage": "1Mi"},

@@ -14,6 +14,7 @@ from countersign.api.advance_retention import (
 )
 from countersign.api.names import ANNOTATION_KEPT, LABEL_KEPT
 from countersign.api.types import Target
+from countersign.api.volume_locations import locate_volume
 from countersign.kube.document import (
     JsonObject,
     get_alteration,
@@ -88,6 +89,8 @@ class Volume:
     has_advance_label: bool = False
     storage_class: str = ""
     phase_since: datetime | None = None
+    location: str = ""
+    """Where its data is (api/volume_locations.py)."""
     is_altered: bool = False
     """Whether decoding has changed it. Its PVC, phase and policy may then be missing.
 
@@ -196,6 +199,7 @@ def parse_volume(document: JsonObject) -> Volume:
         has_advance_label=has_advance_label(document),
         storage_class=get_string(spec, "storageClassName"),
         phase_since=parse_optional_time(get_string(document, "status", "lastPhaseTransitionTime")),
+        location=locate_volume(spec),
         is_altered=bool(get_alteration(document)),
     )
 

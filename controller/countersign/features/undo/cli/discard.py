@@ -9,6 +9,7 @@ A volume is *released* once its PVC is gone. The setting `retainVolumes: Always`
 
 import shlex
 from collections.abc import Mapping, Sequence
+from functools import cache, partial
 from typing import Final, NamedTuple
 
 from countersign.api.advance_retention import read_advance_retention
@@ -37,7 +38,14 @@ from countersign.features.undo.cli.read.claims import is_bound
 from countersign.features.undo.cli.read.history import EVERYTHING
 from countersign.features.undo.cli.read.history_filter import HistoryFilter
 from countersign.features.undo.cli.read.history_reader import HistoryReader
-from countersign.features.undo.cli.read.live import get_existing_objects, list_retained_volumes
+from countersign.features.undo.cli.read.live import (
+    VOLUMES,
+    get_existing_objects,
+    get_object_or_empty,
+    list_all_pages,
+    list_retained_volumes,
+    read_volumes,
+)
 from countersign.features.undo.cli.read.records import (
     DeletionRecord,
     RecordKind,
@@ -197,13 +205,19 @@ def _discard_deletions(
             _describe_remaining_history(cluster) or "There is no retained data to delete."
         )
         return
-    released = [volume for volume in volumes.values() if not is_bound(volume)]
+    unbound = [name for name, volume in volumes.items() if not is_bound(volume)]
+    endangered = _find_endangered_volumes(cluster, unbound)
+    released = [volumes[name] for name in unbound if name not in endangered]
     in_use = [volume for volume in volumes.values() if is_bound(volume)]
     title, expected_answer = _name_deletions(chosen, name)
     terminal.print_line(Strong(f"Permanently delete the retained data of {title}"))
     staying = [
         f"{_describe_volume(retained[volume])}, retained for {record.name}"
         for volume, record in shared.items()
+    ]
+    staying += [
+        f"{_describe_volume(volumes[volume])}, whose disk also holds the data of volume {other}"
+        for volume, other in endangered.items()
     ]
     facts = _list_consequences(chosen, released, in_use, entries)
     print_labelled_values(terminal, [*facts, make_titled_fact("Not deleted (shared)", *staying)])
@@ -217,11 +231,19 @@ def _discard_deletions(
     _wait_until_discarded(cluster, terminal, chosen, volumes)
     if entries:
         delete_entries(cluster, entries, only_secret_values=False)
+    remaining = [volume for volume in read_volumes(cluster, unbound).values() if _stays(volume)]
     terminal.print_line(
         Success("Done."),
-        f" Volumes deleted: {len(released)}. "
+        f" Volumes deleted: {len(unbound) - len(remaining)}. "
         f"Volumes still in use, with their original reclaim policy restored: {len(in_use)}.",
     )
+    if remaining:
+        terminal.print_line(
+            "These volumes stay on Retain, because erasing them could erase another volume's data: "
+            f"{', '.join(map(get_name, remaining))}. "
+            "Countersign no longer retains them. "
+            "Kubernetes does not erase their disks if you delete them with kubectl."
+        )
     if not name and (remaining_history := _describe_remaining_history(cluster)):
         terminal.print_line(remaining_history)
     if in_use:
@@ -333,6 +355,31 @@ def _find_shared_volumes(
     return shared
 
 
+def _find_endangered_volumes(cluster: KubectlClient, released: Sequence[str]) -> dict[str, str]:
+    """Maps each of these volumes that will stay on Retain to another one that shares its disk."""
+    from countersign.api.retained_volumes import parse_volume  # noqa: PLC0415  # Imported lazily for a fast start
+    from countersign.features.undo.volumes import shared_disks  # noqa: PLC0415  # Likewise
+
+    if not released:
+        return {}
+    volumes = list(map(parse_volume, list_all_pages(cluster, VOLUMES.collection_path)))
+    index = shared_disks.LocationIndex(volumes)
+    read = cache(partial(get_object_or_empty, cluster))
+    names = set(released)
+    endangered = {}
+    for volume in volumes:
+        if volume.name not in names:
+            continue
+        storage_class: JsonObject = {}
+        if name := shared_disks.get_class_of_hidden_folder(volume):
+            storage_class = read(f"/apis/storage.k8s.io/v1/storageclasses/{name}")
+        if other := index.find_volume_sharing_disk(
+            volume, storage_class, lambda v: v.name in names
+        ):
+            endangered[volume.name] = other.name
+    return endangered
+
+
 def _select_volumes(
     volumes: Mapping[str, JsonObject], records: Sequence[DeletionRecord], *, is_all: bool
 ) -> dict[str, JsonObject]:
@@ -417,7 +464,14 @@ def _wait_until_discarded(
 
 def _is_volume_cleanup_pending(volume: JsonObject) -> bool:
     is_retained = get_string(volume, "metadata", "labels", LABEL_KEPT) == "true"
-    return is_retained or get_string(volume, "status", "phase") in ("Released", "Failed")
+    is_released = get_string(volume, "status", "phase") in ("Released", "Failed")
+    return is_retained or (is_released and not _stays(volume))
+
+
+def _stays(volume: JsonObject) -> bool:
+    """Whether the volume is on Retain, and no longer has our label. No driver deletes it then."""
+    is_marked = get_string(volume, "metadata", "labels", LABEL_KEPT)
+    return not is_marked and get_string(volume, "spec", "persistentVolumeReclaimPolicy") == "Retain"
 
 
 def _describe_recorded_objects(record: DeletionRecord) -> str:

@@ -23,5 +23,6 @@ one of its namespace. `copies.py` makes these copies, `copy_cache.py` holds the 
 
 `record_lifecycle.py` takes each record to its end: an undo, `discard`, its deadline or an unused
 approval. Only `reclaim.py` gives a volume its previous policy back, which may erase its disk.
+`shared_disks.py` finds the other volumes that name that disk.
 `reinstallation.py` postpones the deadlines that an earlier installation has left.
 """

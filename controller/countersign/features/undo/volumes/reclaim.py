@@ -4,13 +4,18 @@ The operator ends a retention nowhere else. Approvals, own work and `retainVolum
 why they ask, and `plan_reclaim` has every condition under which the answer is no. A volume that is
 in use again also gets its policy back if the hold takes over, unless `is_retain_promised`.
 
+If erasing the disk would erase another volume's data (shared_disks.py), the retention ends all the
+same, but the volume stays on Retain. Waiting would never end for two volumes that name one disk.
+
 A person can do so with `unretain`, but only for a volume whose PVC is in use (cli/unretain.py).
 """
 
+import logging
 from dataclasses import replace
 from datetime import datetime, timedelta
 from enum import Enum, auto
-from typing import NamedTuple
+from functools import partial
+from typing import Final, NamedTuple
 
 from countersign.api.retained_volumes import RETAIN, RetentionAnnotation, Volume
 from countersign.features.undo.volumes.record import (
@@ -18,8 +23,11 @@ from countersign.features.undo.volumes.record import (
     RecordKind,
     find_record_outlasting_discard,
 )
+from countersign.features.undo.volumes.shared_disks import get_class_of_hidden_folder
 from countersign.features.undo.volumes.store import RetentionStore
-from countersign.kube.document import Json
+from countersign.kube.document import Json, JsonObject
+
+_log: Final = logging.getLogger(__name__)
 
 
 class ReclaimReason(Enum):
@@ -136,6 +144,29 @@ async def reclaim(
         return False
     if planned.annotation:
         await store.patch_volume(volume, planned.spec, planned.annotation)
+    elif other := await _find_endangered_volume(store, volume, now):
+        await store.end_retention(volume, {**planned.spec, "persistentVolumeReclaimPolicy": RETAIN})
+        _log.warning("the volume %s stays on Retain: %s shares its disk", volume.name, other.name)
     else:
         await store.end_retention(volume, planned.spec)
     return True
+
+
+async def _find_endangered_volume(
+    store: RetentionStore, volume: Volume, now: datetime
+) -> Volume | None:
+    """Returns another volume that would lose data if this one got its policy back, or None."""
+    if volume.has_bound_pvc or volume.policy == volume.original_policy:
+        return None  # That write erases nothing.
+    storage_class: JsonObject = {}
+    if name := get_class_of_hidden_folder(volume):
+        storage_class = await store.fetch_storage_class(name)
+    is_ending = partial(_is_retention_ending, store, now)
+    return store.locations.find_volume_sharing_disk(volume, storage_class, is_ending)
+
+
+def _is_retention_ending(store: RetentionStore, now: datetime, volume: Volume) -> bool:
+    is_discarded = any(record.is_discarded for record in store.list_records_of(volume))
+    reason = ReclaimReason.DISCARD if is_discarded else ReclaimReason.DEADLINE
+    planned = plan_reclaim(store, volume, reason, now)
+    return planned is not None and planned.annotation is None

@@ -36,6 +36,7 @@ from countersign.features.undo.volumes.record import (
     render_deletion_record,
     unpack_manifests,
 )
+from countersign.features.undo.volumes.shared_disks import LocationIndex
 from countersign.kube.api import Api, ApiError, ConflictError, NotFoundError
 from countersign.kube.document import (
     Json,
@@ -85,6 +86,7 @@ class RetentionStore:
         self._namespace = namespace
         self._path = f"/api/v1/namespaces/{namespace}/configmaps"
         self.volumes: dict[str, Volume] = {}
+        self.locations = LocationIndex()
         self.records: dict[str, DeletionRecord] = {}
         self.installation: Installation | None = None
         """None while it is unknown when Countersign was installed."""
@@ -122,7 +124,7 @@ class RetentionStore:
         name = get_name(document)
         before = self.volumes.get(name)
         if event == "DELETED":
-            self.volumes.pop(name, None)
+            self._cache_volume(name, None)
         else:
             volume = parse_volume(document)
             if (
@@ -131,11 +133,20 @@ class RetentionStore:
                 and parse_resource_version(before.version) > parse_resource_version(volume.version)
             ):
                 return  # a stale event: we already have a newer version from our own write
-            self.volumes[name] = volume
+            self._cache_volume(name, volume)
             if (volume.has_bound_pvc or volume.is_altered) and volume != before:
                 self._wake()  # Its creator may need no approval to delete it: retain it now
         if before is not None and (before.retention or before.advance):
             self._wake()
+
+    def _cache_volume(self, name: str, volume: Volume | None) -> None:
+        if before := self.volumes.get(name):
+            self.locations.remove(before)
+        if volume is None:
+            self.volumes.pop(name, None)
+            return
+        self.volumes[name] = volume
+        self.locations.add(volume)
 
     def _handle_deletion_record_event(self, event: str, document: JsonObject) -> None:
         name = get_name(document)
@@ -205,6 +216,13 @@ class RetentionStore:
         """Read the whole volume from the API server. Raises ApiError."""
         return await self._api.get(f"{_VOLUMES_PATH}/{volume.name}")
 
+    async def fetch_storage_class(self, name: str) -> JsonObject:
+        """Returns the StorageClass, or {} if it does not exist. Raises ApiError."""
+        try:
+            return await self._api.get(f"/apis/storage.k8s.io/v1/storageclasses/{name}")
+        except NotFoundError:
+            return {}
+
     async def _send_patch(self, volume: Volume, spec: Json | None, metadata: Json) -> None:
         patch = {"metadata": {**metadata, "uid": volume.uid, "resourceVersion": volume.version}}
         if spec:
@@ -212,7 +230,7 @@ class RetentionStore:
         try:
             answer = await self._api.patch(f"{_VOLUMES_PATH}/{volume.name}", patch)
         except NotFoundError:
-            self.volumes.pop(volume.name, None)
+            self._cache_volume(volume.name, None)
             return
         self._handle_volume_event("MODIFIED", answer)
 
