@@ -111,6 +111,39 @@ def test_ephemeral_volumes_and_excluded_classes_are_left_out(story, operator):
 
 
 @pytest.mark.parametrize(
+    ("version", "kind", "state"),
+    [
+        ("velero.io/v2alpha1", "DataUpload", FREED),
+        ("velero.io/v2alpha1", "DataDownload", FREED),
+        ("velero.io/v1", "PodVolumeRestore", FREED),
+        ("volsync.backube/v1alpha1", "ReplicationSource", FREED),
+        ("volsync.backube/v1alpha1", "ReplicationDestination", HELD),
+        ("example.com/v1", "DataUpload", HELD),
+    ],
+)
+def test_working_pvc_of_a_backup_tool_is_left_out(story, operator, version, kind, state):
+    owner = {"apiVersion": version, "kind": kind, "name": "nightly", "uid": "owner"}
+    volume = create_bound_pvc(story.world, "nightly", ownerReferences=[owner])
+    retain_always(story)
+    settle(operator)
+    assert get_retention_state(story.world, volume) == state
+
+
+def test_giving_a_retained_pvc_to_a_backup_tool_does_not_free_its_disk(story, operator, volume):
+    owner = {"apiVersion": "velero.io/v2alpha1", "kind": "DataUpload", "name": "a", "uid": "owner"}
+    story.world.update(
+        CLAIMS,
+        "ledger",
+        lambda claim: claim["metadata"].update(ownerReferences=[owner]),
+        namespace="payments",
+    )
+    settle(operator)
+    delete_pvc(story.world, volume)
+    settle(operator)
+    assert_freed_after(operator, volume, 7 * DAY)
+
+
+@pytest.mark.parametrize(
     ("claim", "namespace", "owner", "state"),
     [
         ("data-my-db-1", "payments", "Cluster", HELD),

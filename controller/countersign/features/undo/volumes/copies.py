@@ -29,6 +29,7 @@ from countersign.kube.document import (
     parse_json,
     render_canonical_json,
 )
+from countersign.kube.owner_references import list_owners
 
 # The limits count characters of JSON.
 _MAX_SIZES: Final = {"label": 2048, "annotation": 4096, "field": 2048, "owner": 1024}
@@ -39,6 +40,16 @@ _MAX_OMITTED_PER_RECORD: Final = 50
 _MAX_OMITTED_LENGTH: Final = 100
 # Keys with these prefixes restrict the pods of a namespace, or give them their user IDs.
 _SAVED_FIRST: Final = ("pod-security.", "openshift.io/", "scheduler.alpha.kubernetes.io/")
+# The owners of the PVCs in which backup tools work. Unlike EPHEMERAL_OWNER_KINDS, this table changes
+# nothing about approvals. VolSync's ReplicationDestination is missing, since its PVC holds the data.
+_BACKUP_OWNER_KINDS: Final = frozenset(
+    {
+        "DataUpload.velero.io",  # a full-size PVC from each snapshot
+        "DataDownload.velero.io",  # a cache, and the PVC whose disk it hands to the restored one
+        "PodVolumeRestore.velero.io",  # a cache
+        "ReplicationSource.volsync.backube",  # a full-size PVC from each snapshot, and a cache
+    }
+)
 _ANY_PLACE: Final = ObjectLocation("", "v1", CLAIMS, "", "")
 
 
@@ -66,9 +77,9 @@ def copy_claim(claim: JsonObject) -> Copy:
     if get_alteration(claim):
         parts["omitted"] = ["all fields"]
     content = select_content(parts, is_claim=True)
-    return Copy(
-        get_namespace(claim), get_name(claim), get_uid(claim), content, is_ephemeral_pvc(claim)
-    )
+    is_for_backup = any(owner.qualified_kind in _BACKUP_OWNER_KINDS for owner in list_owners(claim))
+    is_ephemeral = is_for_backup or is_ephemeral_pvc(claim)
+    return Copy(get_namespace(claim), get_name(claim), get_uid(claim), content, is_ephemeral)
 
 
 def select_content(parts: JsonObject, *, is_claim: bool) -> str:

@@ -62,7 +62,7 @@ class CopyCache:
         return self.get_existing(namespaced_name, uid) or self._deleted.get((namespaced_name, uid))
 
     def is_temporary(self, claim: Copy) -> bool:
-        """Whether a PVC belongs to a Pod, a Job or a run, and no StatefulSet may be using it.
+        """Whether a PVC belongs to a Pod, a Job, a run or a backup, and no StatefulSet may use it.
 
         A StatefulSet uses any PVC with the name TEMPLATE-SET-ORDINAL, whoever owns that.
         """
