@@ -205,6 +205,7 @@ Another webhook removes labels or annotations:
 - Nobody can approve this deletion, because a mutating webhook or policy
 Retained volumes:
 - Countersign retains this PersistentVolume
+- Countersign retains the disk of this bound PersistentVolume
 - Countersign holds this PersistentVolume
 - Countersign's operator may change only the reclaim policy
 - Countersign's operator may write the status of a PersistentVolume

@@ -16,6 +16,8 @@ from tests.support.admission import SimulatedRequest, collect_denials
 from tests.support.objects import NOW
 
 BINDER = "system:serviceaccount:kube-system:persistent-volume-binder"
+LONGHORN = "system:serviceaccount:longhorn-system:longhorn-service-account"
+PROVISIONED_BY = "pv.kubernetes.io/provisioned-by"
 RETENTION_ANNOTATION = '{"claim":{"name":"ledger"},"policy":"Delete","record":"delete-namespace-payments-1","until":"2026-12-29T02:00:00Z"}'
 CLAIM = {"namespace": "payments", "name": "ledger", "uid": "u1", "resourceVersion": "7"}
 
@@ -126,6 +128,76 @@ def test_volume_retained_in_advance_is_undeletable_only_where_that_would_orphan_
     volume["status"] = {"phase": phase}
     denials = collect_denials(ALL, build_delete_request(DEPLOYER, "persistentvolumes", volume))
     assert [each.endswith("discard pv-1") for each in denials] == ([True] if is_denied else [])
+
+
+def build_provisioned_volume(policy="Delete", saved="Delete", set_on="", driver="disk.example.com"):
+    """Returns a bound volume that `retainVolumes: Always` has marked."""
+    volume = build_volume(
+        labels={LABEL_KEPT: "always"}, persistentVolumeReclaimPolicy=policy, csi={"driver": driver}
+    )
+    retention = AdvanceRetention(saved, timedelta(days=7), "", "payments", "ledger", "u1")
+    retention = retention._replace(set_on=set_on, claim_copy='{"labels":{"policy":"Delete"}}')
+    annotations = {LABEL_KEPT: retention.serialize(), PROVISIONED_BY: driver}
+    volume["metadata"] |= {"uid": "pv-uid", "annotations": annotations}
+    return volume | {"status": {"phase": "Bound"}}
+
+
+def get_deletion_denials(user, volume):
+    return collect_denials(ALL, build_delete_request(user, "persistentvolumes", volume))
+
+
+@pytest.mark.parametrize("user", [ALICE, DEPLOYER])
+@pytest.mark.parametrize(
+    ("policy", "saved", "set_on", "is_denied"),
+    [
+        pytest.param("Delete", "Delete", "", True, id="held"),
+        pytest.param("Retain", "Delete", "pv-uid", True, id="our Retain"),
+        pytest.param("Delete", "Retain", "", True, id="just set to Delete"),
+        pytest.param("Retain", "Delete", "", False, id="just set to Retain"),
+        pytest.param("Retain", "Retain", "pv-uid", False, id="its own Retain"),
+        pytest.param("Retain", "Delete", "other-uid", False, id="a copy"),
+    ],
+)
+def test_bound_provisioned_volume_is_undeletable_if_its_own_policy_is_delete(
+    user, policy, saved, set_on, is_denied
+):
+    denials = get_deletion_denials(user, build_provisioned_volume(policy, saved, set_on))
+    assert ["Delete only its PVC" in each for each in denials] == [True] * is_denied
+
+
+def test_denial_for_a_bound_volume_that_an_approval_retains_names_the_pvc_too():
+    volume = build_provisioned_volume("Retain")
+    approved = RetentionAnnotation("payments", "ledger", "u1", "Delete", "a", NOW, set_on="pv-uid")
+    volume["metadata"]["labels"][LABEL_KEPT] = "true"
+    volume["metadata"]["annotations"][LABEL_KEPT] = approved.serialize()
+    [denial] = get_deletion_denials(ALICE, volume)
+    assert "Delete only its PVC" in denial
+
+
+def test_hand_made_unmarked_terminating_and_released_volumes_on_delete_may_be_deleted():
+    hand_made, unmarked, terminating, released = (build_provisioned_volume() for _ in range(4))
+    del hand_made["metadata"]["annotations"][PROVISIONED_BY]
+    del unmarked["metadata"]["labels"][LABEL_KEPT]
+    terminating["metadata"]["deletionTimestamp"] = "2026-12-29T02:00:00Z"
+    released["status"]["phase"] = "Released"
+    for volume in (hand_made, unmarked, terminating, released):
+        assert get_deletion_denials(ALICE, volume) == []
+
+
+@pytest.mark.parametrize("phase", ["Bound", "Released"])
+@pytest.mark.parametrize(
+    ("user", "driver", "is_denied"),
+    [
+        (LONGHORN, "driver.longhorn.io", False),
+        (LONGHORN, "disk.example.com", True),
+        (LONGHORN.replace("longhorn-system", "payments"), "driver.longhorn.io", True),
+        (ALICE, "driver.longhorn.io", True),
+    ],
+)
+def test_longhorn_may_delete_the_retained_volumes_of_its_own_driver(phase, user, driver, is_denied):
+    volume = build_provisioned_volume("Retain", set_on="pv-uid", driver=driver)
+    volume["status"]["phase"] = phase
+    assert len(get_deletion_denials(user, volume)) == is_denied
 
 
 def build_annotated_volume(annotations):

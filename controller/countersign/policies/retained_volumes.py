@@ -54,6 +54,7 @@ It may change the reclaim policy and the claimRef's UID. The API server lets nob
 """
 
 _FIXED_CLAIM_REF_FIELDS: Final = ("apiVersion", "fieldPath", "kind", "name", "namespace")
+_LONGHORN: Final = "system:serviceaccount:longhorn-system:longhorn-service-account"
 _RETAINED_MESSAGE: Final = "Countersign retains this PersistentVolume so that its deleted PVC can be restored. Deleting only the PersistentVolume would orphan its disk."
 
 
@@ -77,6 +78,13 @@ def build_retained_volume_policies(
         ),
         by_operator,
     )
+    # Longhorn erases a disk first, and retries until it has deleted the PersistentVolume too.
+    by_longhorn = join_with_and(
+        f"{USERNAME} == {quote_string(_LONGHORN)}",
+        'oldObject.?spec.csi.driver.orValue("") == "driver.longhorn.io"',
+        "!variables.agent",
+    )
+    may_delete = join_with_or(by_operator, build_is_builtin_controller_cel(), by_longhorn)
     spec = {
         "failurePolicy": "Fail",
         "matchConstraints": build_match_constraints(
@@ -96,16 +104,27 @@ def build_retained_volume_policies(
                 for name, tree in (("old", "oldObject"), ("new", "object"))
                 for member in ("labels", "annotations")
             ),
+            build_variable("isProvisionedAndBound", _build_is_provisioned_and_bound_cel()),
+            build_variable("mayDelete", may_delete),
         ],
         "validations": [
+            build_validation(
+                join_with_or(
+                    negate(build_operation_in_cel("DELETE")),
+                    "!variables.isProvisionedAndBound",
+                    "variables.mayDelete",
+                ),
+                "Countersign retains the disk of this bound PersistentVolume for undo, so deleting the volume would orphan its disk. "
+                "Delete only its PVC, if that still exists. The volume and its disk follow when the retention ends.",
+            ),
             {
                 **build_validation(
                     join_with_or(
                         negate(build_operation_in_cel("DELETE")),
                         f'{_LABEL.old_value} == ""',
                         _build_is_deletable_despite_advance_retention_cel(),
-                        by_operator,
-                        build_is_builtin_controller_cel(),
+                        "variables.isProvisionedAndBound",  # The validation above says what to do.
+                        "variables.mayDelete",
                     ),
                     f"{_RETAINED_MESSAGE} To delete both permanently, a person can run: kubectl countersign discard",
                 ),
@@ -180,12 +199,35 @@ def build_temporary_retain_warning() -> Json:
     }
 
 
+def _build_is_provisioned_and_bound_cel() -> str:
+    """CEL: whether a volume has our label, is bound, and has a driver that would delete its disk.
+
+    Kubernetes removes a terminating volume as soon as it is released. It is on Retain by then, so
+    its disk would stay, and nothing would name it. For a volume that is terminating already, a
+    denial would change nothing.
+    """
+    has_our_retain = join_with_and(
+        f"""{_ANNOTATION.old_value}.contains('"setOn":"' + oldObject.metadata.?uid.orValue("") + '"')""",
+        # The annotation's own member, and not a label called `policy` in one of its copies.
+        f"""{_ANNOTATION.old_value}.matches('"policy":"Delete"[^{{}}]*[}}]$')""",
+    )
+    return join_with_and(
+        f'{_LABEL.old_value} != ""',
+        'oldObject.?status.phase.orValue("") == "Bound"',
+        "!has(oldObject.metadata.deletionTimestamp)",
+        '"pv.kubernetes.io/provisioned-by" in variables.oldAnnotations',
+        join_with_or(
+            'oldObject.?spec.persistentVolumeReclaimPolicy.orValue("") == "Delete"', has_our_retain
+        ),
+    )
+
+
 def _build_is_deletable_despite_advance_retention_cel() -> str:
     """CEL: whether a volume is retained in advance, but may be deleted all the same.
 
-    `retainVolumes: Always` must not stop a pipeline that removes a bound volume, or a driver that
-    removes one whose policy somebody has changed. A volume whose own policy is Retain is deleted by
-    hand in any case. The policy is the last member of the annotation's canonical JSON.
+    `retainVolumes: Always` must not stop a pipeline that removes a hand-made volume with its PVC, or
+    a driver that removes one whose policy somebody has changed. A volume whose own policy is Retain
+    is deleted by hand in any case. The policy is the last member of the annotation's canonical JSON.
     """
     return join_with_and(
         _IS_RETAINED_IN_ADVANCE,
