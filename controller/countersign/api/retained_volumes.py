@@ -23,6 +23,7 @@ from countersign.kube.document import (
     get_string,
     get_string_map,
     get_uid,
+    is_terminating,
     parse_json,
     render_canonical_json,
 )
@@ -89,6 +90,8 @@ class Volume:
     has_advance_label: bool = False
     storage_class: str = ""
     phase_since: datetime | None = None
+    is_terminating: bool = False
+    """Whether it is being deleted. It then disappears with its PVC, and no other can bind it."""
     location: str = ""
     """Where its data is (api/volume_locations.py)."""
     is_altered: bool = False
@@ -199,6 +202,7 @@ def parse_volume(document: JsonObject) -> Volume:
         has_advance_label=has_advance_label(document),
         storage_class=get_string(spec, "storageClassName"),
         phase_since=parse_optional_time(get_string(document, "status", "lastPhaseTransitionTime")),
+        is_terminating=is_terminating(document),
         location=locate_volume(spec),
         is_altered=bool(get_alteration(document)),
     )

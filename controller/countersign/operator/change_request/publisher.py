@@ -97,6 +97,7 @@ class StatusPublisher:
         await self._report_votes(draft, snapshot)
         await self._add_impact(draft, snapshot)
         await self._check_history(draft, snapshot)
+        await self._exclude_terminating_volumes(draft)
         await self._retain_data(draft, snapshot)
         self._limit_promise_to_history(draft, snapshot)
         if draft.outcome is _PREPARING:
@@ -167,6 +168,18 @@ class StatusPublisher:
         draft.conditions = build_history_writable_conditions(draft.before, error)
         draft.is_history_writable = not error
         self._reported_writable[name] = not error
+
+    async def _exclude_terminating_volumes(self, draft: StatusDraft) -> None:
+        promised = read_retention_from_status(draft.fields)
+        if draft.outcome.outcome in FINAL_OUTCOMES:
+            return
+        try:
+            retention = await self._retention.exclude_terminating_volumes(draft.request, promised)
+        except CountersignError as error:
+            _log.warning("checking the volumes of %s failed: %s", draft.request.target.name, error)
+            return
+        if retention != promised:
+            draft.fields.update(build_retention_status_fields(retention))
 
     async def _retain_data(self, draft: StatusDraft, snapshot: Snapshot) -> None:
         """Retain the data before the deletion counts as approved.

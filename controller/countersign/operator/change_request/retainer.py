@@ -34,6 +34,11 @@ class DataRetainer(Protocol):
     ) -> Retention:
         """The same retention, which promises objects only while the history can be written."""
 
+    async def exclude_terminating_volumes(
+        self, change_request: ChangeRequest, retention: Retention
+    ) -> Retention:
+        """The same retention, with terminating volumes as lost. Raises CountersignError."""
+
     async def retain_data_of_approved_deletion(
         self,
         change_request: ChangeRequest,

@@ -256,6 +256,16 @@ def test_disk_that_is_being_discarded_cannot_be_restored(cluster):
         cluster.undo("shop", yes=True)
 
 
+@pytest.mark.parametrize("name", ["shop", "shop/data-0"])
+def test_volume_that_its_storage_system_is_deleting_is_not_restored(cluster, name):
+    volume = cluster.add_released_disk()
+    erased = cluster.get_objects_by_name("persistentvolumes")[volume]
+    erased["metadata"]["deletionTimestamp"] = render_time(NOW)
+    assert cluster.undo(name, yes=True) == 1
+    assert f"is being deleted: {volume}" in cluster.shown
+    assert cluster.get_objects_by_name("persistentvolumeclaims") == {}
+
+
 def test_name_that_matches_no_disk_is_looked_up_in_the_history(cluster):
     cluster.add_released_disk()
     with pytest.raises(CountersignError, match="No recorded change"):

@@ -643,3 +643,16 @@ def test_patch_from_the_warning_keeps_a_disk_whatever_retained_it(
     settle(operator, 9 * DAY)
     assert get_retention_state(story.world, scratch) == FREED
     assert get_retention_state(story.world, kept) == ("Retain", False)
+
+
+def test_released_volume_that_is_being_deleted_loses_its_record(story, operator, volume):
+    delete_pvc(story.world, volume)
+    settle(operator)
+    assert list_record_kinds(story.world) == ["released"]
+    timestamp = {"deletionTimestamp": render_time(story.world.now)}
+    story.world.update("persistentvolumes", volume, lambda each: each["metadata"].update(timestamp))
+    settle(operator)
+    operator.api.calls.clear()
+    settle(operator)
+    assert list_record_kinds(story.world) == []
+    assert [path for _, path in operator.api.writes() if "?dryRun" not in path] == []

@@ -77,6 +77,45 @@ def test_approved_pvc_deletion_waits_for_volume_retention_even_if_pvc_looks_agen
     assert story.main.ask(asked).allowed
 
 
+def begin_deletion_of_volume(world, volume):
+    timestamp = {"deletionTimestamp": "2026-11-22T00:00:00Z"}
+    world.update("persistentvolumes", volume, lambda each: each["metadata"].update(timestamp))
+
+
+@pytest.mark.parametrize("when", ["before the request", "while it is pending", "once approved"])
+def test_terminating_volume_is_listed_as_lost_and_not_as_restorable(story, operator, when):
+    create_bound_pvc(story.world)
+    doomed = create_bound_pvc(story.world, "doomed")
+    if when == "before the request":
+        begin_deletion_of_volume(story.world, doomed)
+    request = get_change_request_name(story.delete())
+    reconcile_with_retention(operator)
+    if when == "once approved":
+        story.sign(request)
+        assert reconcile_with_retention(operator)["outcome"] == "Approved"
+    begin_deletion_of_volume(story.world, doomed)
+    for _ in range(2):
+        assert reconcile_with_retention(operator, after=MINUTE)["kept"].endswith(
+            f": 1 volume, 50 GiB; {ALL_OBJECTS_TEXT}. "
+            "Lost for good: PersistentVolumes that are being deleted (pv-doomed)."
+        )
+
+
+def test_pvc_of_a_terminating_volume_can_be_deleted_with_approval_but_without_a_promise(
+    story, operator
+):
+    begin_deletion_of_volume(story.world, create_bound_pvc(story.world))
+    asked = story.world.build_deletion_request(
+        KIRO_USER, "persistentvolumeclaims", "ledger", namespace="payments"
+    )
+    request = get_change_request_name(story.main.ask(asked))
+    lost = "Lost for good: PersistentVolumes that are being deleted (pv-ledger)."
+    assert reconcile_with_retention(operator)["kept"] == lost
+    story.sign(request)
+    assert reconcile_with_retention(operator)["kept"] == lost
+    assert story.main.ask(asked).allowed
+
+
 def test_request_stays_pending_while_its_volumes_cannot_be_retained(story, operator):
     volume = create_bound_pvc(story.world)
     request = get_change_request_name(story.delete())

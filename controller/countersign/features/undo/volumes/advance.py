@@ -199,6 +199,7 @@ class AdvanceRetentionReconciler:
         if (
             wanted.deadline
             and now <= wanted.deadline
+            and not volume.is_terminating
             and self._recorder.needs_record(wanted, records)
         ):
             return _Write(

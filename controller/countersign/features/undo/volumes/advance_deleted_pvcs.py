@@ -188,8 +188,9 @@ class ReleasedVolumeRecorder:
     def _has_volume(self, record: DeletionRecord) -> bool:
         volumes = (self._store.volumes.get(listed.name) for listed in record.volumes)
         return any(
-            volume and (volume.policy == RETAIN or volume.is_retained_in_advance)
+            volume.policy == RETAIN or volume.is_retained_in_advance
             for volume in volumes
+            if volume and not volume.is_terminating
         )
 
 

@@ -13,7 +13,7 @@ from datetime import datetime, timedelta
 from functools import partial
 from typing import Final
 
-from countersign.api.protected_kinds import NAMESPACES, PVCS
+from countersign.api.protected_kinds import NAMESPACES, PVCS, get_affected_namespace
 from countersign.api.retained_volumes import RETAIN, Volume
 from countersign.api.retention import Retention
 from countersign.api.status_types import LossList
@@ -42,6 +42,7 @@ from countersign.features.undo.volumes.status import (
     describe_unrestorable_objects,
     describe_unretainable_data,
     is_never_restored,
+    name_terminating_volumes,
     select_load_balancer_losses,
     summarize_volume_count_and_size,
 )
@@ -184,6 +185,30 @@ class RetentionReconciler:
             span = render_duration(get_retention_period(change_request, snapshot))
         return self._promise_objects(change_request, retention._replace(span=span, lost=lost))
 
+    async def exclude_terminating_volumes(
+        self, change_request: ChangeRequest, retention: Retention
+    ) -> Retention:
+        """Returns a retention that lists the target's terminating volumes as lost.
+
+        Somebody may delete a volume at any time while the request is open. Raises CountersignError.
+        """
+        namespace = get_affected_namespace(change_request.target)
+        candidates = self._store.terminating_volumes.values()
+        is_possible = any(namespace in ("", volume.namespace) for volume in candidates)
+        if not (is_possible and retention.restorable_items):
+            return retention
+        affected = await self._find_affected_volumes(change_request)
+        terminating = [volume for volume in affected if volume.is_terminating]
+        if not terminating:
+            return retention
+        others = [volume for volume in affected if not volume.is_terminating]
+        summary = self._summarize_volumes(change_request, others)
+        return retention._replace(
+            volume_count=summary.volume_count,
+            volume_size=summary.volume_size,
+            lost=name_terminating_volumes(retention.lost, terminating),
+        )
+
     def _describe_recorded_objects(self, change_request: ChangeRequest) -> str:
         if not self._history.enabled:
             return ""
@@ -273,7 +298,8 @@ class RetentionReconciler:
             await self._write_deletion_record(change_request, wanted, record)
 
         retained = await self._retain_volumes(affected_volumes, name, until)
-        retention = self._summarize_volumes(change_request, retained)
+        restorable = [volume for volume in retained if not volume.is_terminating]
+        retention = self._summarize_volumes(change_request, restorable)
         retention = retention._replace(until=until.date(), lost=planned_retention.lost)
         return self._promise_objects(change_request, retention)
 

@@ -52,6 +52,7 @@ _MAX_LISTED_NAMES: Final = 5
 _MAX_LISTED_KINDS: Final = 20
 _MAX_LIST_LENGTH: Final = 900
 """With the words around it, such a list fits into the 1,024 characters of an entry of `lost`."""
+_TERMINATING: Final = "PersistentVolumes that are being deleted"
 _UNLISTED: Final = "Countersign could not list them"
 _RUN_ONCE_KINDS: Final = [
     GroupResource(group, resource)
@@ -184,6 +185,13 @@ def _format_total_size(volumes: Iterable[Volume]) -> str:
     total = sum(parse_quantity_bytes(each.size) for each in volumes)
     power = next((power for power in (4, 3, 2, 1) if total >= 1024**power), 0)
     return f"{total / 1024**power:.4g} {('bytes', 'KiB', 'MiB', 'GiB', 'TiB')[power]}"
+
+
+def name_terminating_volumes(lost: Sequence[str], volumes: Sequence[Volume]) -> tuple[str, ...]:
+    """Returns `lost` with an entry for these volumes, in place of any earlier one."""
+    names = format_truncated_list(sorted(volume.name for volume in volumes), limit=3)
+    others = [entry for entry in lost if not entry.startswith(_TERMINATING)]
+    return (f"{_TERMINATING} ({names})", *others)
 
 
 def select_load_balancer_losses(losses: LossList) -> list[str]:

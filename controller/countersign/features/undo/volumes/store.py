@@ -86,6 +86,7 @@ class RetentionStore:
         self._namespace = namespace
         self._path = f"/api/v1/namespaces/{namespace}/configmaps"
         self.volumes: dict[str, Volume] = {}
+        self.terminating_volumes: dict[str, Volume] = {}
         self.locations = LocationIndex()
         self.records: dict[str, DeletionRecord] = {}
         self.installation: Installation | None = None
@@ -142,11 +143,14 @@ class RetentionStore:
     def _cache_volume(self, name: str, volume: Volume | None) -> None:
         if before := self.volumes.get(name):
             self.locations.remove(before)
+            self.terminating_volumes.pop(name, None)
         if volume is None:
             self.volumes.pop(name, None)
             return
         self.volumes[name] = volume
         self.locations.add(volume)
+        if volume.is_terminating:
+            self.terminating_volumes[name] = volume
 
     def _handle_deletion_record_event(self, event: str, document: JsonObject) -> None:
         name = get_name(document)

@@ -252,6 +252,11 @@ class NoteReason(Enum):
         "so look for it in your storage system before you use your own backups. "
         "To restore its workloads, create a new PVC, and skip this one with --except.",
     )
+    VOLUME_TERMINATING = (
+        "its PersistentVolume is being deleted: {}",
+        "Look in your storage system whether its disk still exists. "
+        "To restore its workloads, create a new PVC, and skip this one with --except.",
+    )
     VOLUME_NOT_RETAINED = (
         "Countersign does not retain its disk: PersistentVolume {} still exists",
         "Create a PVC, and bind it to that volume yourself. Then run:",

@@ -26,7 +26,14 @@ from countersign.features.undo.cli.read.records import DeletionRecord, RecordKin
 from countersign.features.undo.history.entry import ObjectLocation
 from countersign.features.undo.history.evidence import RecordedChange
 from countersign.features.undo.history.kinds import CLAIMS
-from countersign.kube.document import JsonObject, get_name, get_owner_uids, get_string, get_uid
+from countersign.kube.document import (
+    JsonObject,
+    get_name,
+    get_owner_uids,
+    get_string,
+    get_uid,
+    is_terminating,
+)
 from countersign.kube.times import format_time, parse_optional_time
 
 # A volume's times have whole seconds, and come from another machine's clock than the history's.
@@ -93,6 +100,8 @@ def plan_binding(
     record = find_retaining_record(records, step)
     if volume not in volumes:
         return step.skip(NoteReason.VOLUME_GONE.of(volume))
+    if is_terminating(volumes[volume]):
+        return step.skip(NoteReason.VOLUME_TERMINATING.of(volume))
     if record is None:
         return step.skip(NoteReason.VOLUME_NOT_RETAINED.of(volume))
     if step.writes:

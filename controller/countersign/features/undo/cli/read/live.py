@@ -23,7 +23,14 @@ from countersign.features.undo.cli.read.presence import (
 )
 from countersign.features.undo.history.entry import ObjectLocation
 from countersign.features.undo.history.kinds import DEFINITIONS
-from countersign.kube.document import JsonObject, get_list, get_name, get_namespace, get_string
+from countersign.kube.document import (
+    JsonObject,
+    get_list,
+    get_name,
+    get_namespace,
+    get_string,
+    is_terminating,
+)
 
 _PAGE_SIZE: Final = 500
 MAX_NAMESPACED_LISTS: Final = 5  # With more namespaces than this, one cluster-wide list is faster
@@ -224,9 +231,12 @@ def read_volumes(cluster: KubectlClient, names: Iterable[str]) -> Mapping[str, J
 
 
 def list_retained_volumes(cluster: KubectlClient) -> Mapping[str, JsonObject]:
-    """Returns the PersistentVolumes that Countersign retains for any reason, by name."""
+    """Returns the PersistentVolumes that Countersign retains for any reason, by name.
+
+    A terminating volume is left out, since no PVC can bind it again.
+    """
     volumes = list_all_pages(cluster, VOLUMES.collection_path, LABEL_KEPT)
-    return {get_name(volume): volume for volume in volumes}
+    return {get_name(volume): volume for volume in volumes if not is_terminating(volume)}
 
 
 def read_username(cluster: KubectlClient) -> str:

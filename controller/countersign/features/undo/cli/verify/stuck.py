@@ -113,7 +113,8 @@ def _describe_volumes(cluster: KubectlClient, namespaces: Collection[str]) -> di
                 continue
             claim = f"{namespace}/{get_string(volume, 'spec', 'claimRef', 'name')}"
             parsed = parse_volume(volume)
-            if parsed.policy == RETAIN or (is_hold_in_force and parsed.is_retained_in_advance):
+            is_held = is_hold_in_force and parsed.is_retained_in_advance
+            if (parsed.policy == RETAIN or is_held) and not parsed.is_terminating:
                 retained.append(claim)
             else:
                 unretained.append(claim)
