@@ -266,6 +266,49 @@ def test_volume_that_its_storage_system_is_deleting_is_not_restored(cluster, nam
     assert cluster.get_objects_by_name("persistentvolumeclaims") == {}
 
 
+def hold_disk(cluster, number=1):
+    """Returns a volume whose PVC is gone, and the record that the operator has yet to write."""
+    volume = cluster.add_released_disk(number)
+    cluster.get_objects_by_name("persistentvolumes")[volume]["status"] = {"phase": "Bound"}
+    return volume, cluster.objects.pop(("configmaps", "countersign", f"released-{number}"))
+
+
+@pytest.mark.parametrize("name", ["shop", "shop/data-0", "pvc/data-0", "pv-shop-2-0"])
+@pytest.mark.parametrize("has_older_disk", [False, True])
+def test_undo_names_a_held_volume_that_has_no_record_yet(cluster, name, has_older_disk):
+    if has_older_disk:
+        cluster.add_released_disk()
+    volume, _ = hold_disk(cluster, 2)
+    with pytest.raises(
+        CountersignError, match=rf"{volume} \(PVC shop/data-0\).*operator is running"
+    ):
+        cluster.undo(name, yes=True)
+    assert volume in cluster.shown
+    assert cluster.get_objects_by_name("persistentvolumeclaims") == {}
+
+
+def test_undo_restores_a_held_volume_once_the_operator_has_recorded_it(cluster, monkeypatch):
+    volume, record = hold_disk(cluster)
+    run_controllers = cluster.run_controllers
+
+    def record_volume():
+        cluster.get_objects_by_name("persistentvolumes")[volume]["status"] = {"phase": "Released"}
+        cluster.put(record)
+        monkeypatch.setattr(cluster, "run_controllers", run_controllers)
+
+    monkeypatch.setattr(cluster, "run_controllers", record_volume)
+    assert cluster.undo("shop/data-0", yes=True) == 0
+    assert cluster.get_bound_pvcs() == {"data-0": volume}
+
+
+@pytest.mark.parametrize("name", ["other", "shop/live", "new-live"])
+def test_undo_waits_neither_for_a_volume_in_use_nor_for_one_with_another_name(cluster, name):
+    hold_disk(cluster)
+    cluster.add_bound_disk("live")
+    with pytest.raises(CountersignError, match="No recorded change"):
+        cluster.undo(name, yes=True)
+
+
 def test_name_that_matches_no_disk_is_looked_up_in_the_history(cluster):
     cluster.add_released_disk()
     with pytest.raises(CountersignError, match="No recorded change"):

@@ -71,7 +71,7 @@ from countersign.features.undo.cli.verify.others import excuse_objects_gone_agai
 from countersign.features.undo.cli.verify.reruns import format_rerun
 from countersign.features.undo.cli.verify.steps import StepResult, explain_obstacles, verify_steps
 from countersign.features.undo.cli.verify.verdict import FindingReason, UndoFinding, UndoVerdict
-from countersign.features.undo.cli.waiting import wait_for_blockers
+from countersign.features.undo.cli.waiting import wait_for_blockers, wait_for_named_volumes
 from countersign.features.undo.history.entry import ObjectLocation
 from countersign.kube.errors import CountersignError
 from countersign.presentation.text import Caution
@@ -103,6 +103,8 @@ def undo_changes(
     """
     # Step 1: read
     context = _open_context(cluster, terminal, now, options)
+    if wait_for_named_volumes(context, history_filter):
+        context = context._replace(records=list_deletion_records(cluster))
 
     # Step 2: select. Progress begins only here, so that it does not cover the prompt of a login.
     terminal.set_progress("Reading the history ...")

@@ -12,7 +12,8 @@ from collections.abc import Callable, Mapping, Sequence
 from itertools import count
 from typing import Final
 
-from countersign.api.advance_retention import read_advance_retention
+from countersign.api.advance_retention import AdvanceRetention, read_advance_retention
+from countersign.cli.cluster.kubectl import KubectlError
 from countersign.features.undo.cli.context import Context
 from countersign.features.undo.cli.dialog import WaitTimeoutError, wait_until
 from countersign.features.undo.cli.plan.notes import NoteReason
@@ -23,6 +24,7 @@ from countersign.features.undo.cli.read.blockers import (
     list_blocking_pods,
 )
 from countersign.features.undo.cli.read.history import History, build_scope
+from countersign.features.undo.cli.read.history_filter import HistoryFilter, is_name_of_object
 from countersign.features.undo.cli.read.live import (
     get_existing_objects,
     list_retained_volumes,
@@ -30,7 +32,12 @@ from countersign.features.undo.cli.read.live import (
     try_reading_live_objects,
 )
 from countersign.features.undo.cli.read.operators import Operators
-from countersign.features.undo.cli.read.presence import is_server_error, select_present
+from countersign.features.undo.cli.read.presence import (
+    Unreadable,
+    get_document,
+    is_server_error,
+    select_present,
+)
 from countersign.features.undo.cli.read.records import (
     DeletionRecord,
     RecordKind,
@@ -46,6 +53,7 @@ from countersign.features.undo.history.entry import HistoryEntry, ObjectLocation
 from countersign.features.undo.history.kinds import CLAIMS
 from countersign.kube.document import JsonObject, get_owner_uids, get_uid, is_terminating
 from countersign.kube.errors import CountersignError
+from countersign.kube.words import format_truncated_list
 
 _POLLS_BETWEEN_CHECKS: Final = 20  # ten seconds
 
@@ -203,23 +211,69 @@ def wait_for_entries(
 
 
 def wait_for_volume_records(context: Context, gone: Sequence[HistoryEntry]) -> None:
-    """Waits until each retained volume of the deleted PVCs and namespaces in `gone` has a record.
-
-    Countersign's operator writes a volume's record some seconds after its PVC is gone.
-    """
+    """Waits until each retained volume of the deleted PVCs and namespaces in `gone` has a record."""
     uids = {entry.uid for entry in gone}
+    unrecorded = _list_volumes_without_record(context) if gone else {}
+    held = {
+        name: retention
+        for name, retention in unrecorded.items()
+        if uids & {retention.uid, retention.namespace_uid}
+    }
+    _wait_until_recorded(context, held)
+
+
+def wait_for_named_volumes(context: Context, history_filter: HistoryFilter) -> bool:
+    """Waits until the held volumes that the names mean have records. Returns whether it had to.
+
+    Without its record, such a name would match nothing, or only an older disk of the same PVC.
+    """
+    try:
+        unrecorded = _list_volumes_without_record(context) if history_filter.names else {}
+    except KubectlError:
+        return False  # Most names mean no volume, and a step that needs one reports the error.
+    names = {*history_filter.names, *map(history_filter.qualify, history_filter.names)}
+    claims = {}
+    for volume, retention in unrecorded.items():
+        claim = ObjectLocation("", "v1", CLAIMS, retention.namespace, retention.claim)
+        is_named = any(is_name_of_object(name, claim) for name in names)
+        if history_filter.namespace in ("", claim.namespace) and (
+            is_named or names & {volume, claim.namespace}
+        ):
+            claims[volume] = claim
+    live = try_reading_live_objects(context.cluster, claims.values())
+    held = {
+        volume: unrecorded[volume]
+        for volume, claim in claims.items()
+        if not isinstance(state := live[claim], Unreadable)
+        and get_uid(get_document(state)) != unrecorded[volume].uid
+    }
+    _wait_until_recorded(context, held)
+    return bool(held)
+
+
+def _list_volumes_without_record(context: Context) -> dict[str, AdvanceRetention]:
+    """Returns the volumes of `retainVolumes: Always` whose PVC no record lists, in use or not."""
+    recorded = {volume.uid for record in context.records for volume in record.volumes}
+    unrecorded = {}
+    for name, volume in list_retained_volumes(context.cluster).items():
+        retention = read_advance_retention(volume)
+        if retention and retention.uid not in recorded:
+            unrecorded[name] = retention
+    return unrecorded
+
+
+def _wait_until_recorded(context: Context, held: Mapping[str, AdvanceRetention]) -> None:
+    """Countersign's operator writes a volume's record some seconds after its PVC is gone."""
 
     def have_records() -> bool:
-        awaited = set()
-        for volume in list_retained_volumes(context.cluster).values():
-            retention = read_advance_retention(volume)
-            if retention and uids & {retention.uid, retention.namespace_uid}:
-                awaited.add(retention.uid)
-        for record in list_deletion_records(context.cluster):
-            awaited -= {volume.uid for volume in record.volumes}
-        return not awaited
+        current = context._replace(records=list_deletion_records(context.cluster))
+        unrecorded = _list_volumes_without_record(current)
+        return not any(
+            name in held and held[name].uid == unrecorded[name].uid for name in unrecorded
+        )
 
-    if gone:
-        what = "the operator has seen the released volumes"
+    if held:
+        names = [f"{name} (PVC {saved.namespace}/{saved.claim})" for name, saved in held.items()]
+        what = f"the operator has recorded these held volumes: {format_truncated_list(names)}"
         remedy = "Check that Countersign's operator is running. Then run the same command again."
         wait_until(context.terminal, have_records, what, remedy)
