@@ -15,8 +15,8 @@ import pytest
 from countersign.api.status import read_condition
 from tests.controlplane import waiting
 from tests.controlplane.api import OURS, path
-from tests.controlplane.objects import DEFAULT
-from tests.e2e._disks import KEPT, Disk
+from tests.controlplane.objects import DEFAULT, claim, volume
+from tests.e2e._disks import KEPT, Disk, wait_until_marked
 from tests.support.person import ShellUser
 
 pytestmark = pytest.mark.local_only(
@@ -140,6 +140,29 @@ def test_disk_survives_the_pruning_of_its_namespace_and_environment_while_counte
     disk.wait_for_record("released")
     run(f"discard {disk.name} --yes")
     assert not disk.ledger.exists()
+
+
+def test_discard_spares_the_folder_that_a_recreated_pvc_uses(cluster, disks, run):
+    with retaining_namespace(cluster, run) as name:
+        old = Disk(cluster, disks, name)
+        provisioned = {"pv.kubernetes.io/provisioned-by": "kubernetes.io/host-path"}
+        cluster.api.patch(old.url, {"metadata": {"annotations": provisioned}})
+        cluster.delete("admin", old.url).refused("Delete only its PVC")
+        cluster.delete("admin", old.claim).passed()
+        old.wait_for("Released", "always")
+        old.wait_for_record("released")
+
+        body = volume(f"{old.name}-new", claimRef={"namespace": name, "name": "data"})
+        body["spec"]["hostPath"] = {"path": str(old.ledger.parent)}
+        cluster.api.create(path("persistentvolumes"), body)
+        cluster.api.create(path("persistentvolumeclaims", namespace=name), claim())
+        wait_until_marked(cluster, f"{old.name}-new")
+        said = run(f"discard {old.name} --yes")
+    assert f"also holds the data of volume {old.name}-new" in said
+    assert old.read() == ("Released", None, "Retain")
+    cluster.delete("admin", old.url).passed()
+    cluster.api.wait_gone(old.url)
+    assert old.ledger.exists()
 
 
 def test_unretain_sets_a_held_volume_to_retain(cluster, disks, run):

@@ -10,9 +10,21 @@ import pytest
 from countersign.api.advance_retention import AdvanceRetention
 from countersign.api.names import LABEL_KEPT
 from countersign.api.retained_volumes import RetentionAnnotation
+from countersign.api.types import Subject, SubjectKind
 from tests.controlplane.paths import ROOT
-from tests.policies._cluster import ALICE, ALL, DEPLOYER, KIRO, OPERATOR, build_delete_request
+from tests.policies._cluster import (
+    ALICE,
+    ALL,
+    DEFAULT,
+    DEPLOYER,
+    IDENTITIES,
+    KIRO,
+    OPERATOR,
+    SITE,
+    build_delete_request,
+)
 from tests.support.admission import SimulatedRequest, collect_denials
+from tests.support.agent_rules import compile_admission_objects
 from tests.support.objects import NOW
 
 BINDER = "system:serviceaccount:kube-system:persistent-volume-binder"
@@ -198,6 +210,14 @@ def test_longhorn_may_delete_the_retained_volumes_of_its_own_driver(phase, user,
     volume = build_provisioned_volume("Retain", set_on="pv-uid", driver=driver)
     volume["status"]["phase"] = phase
     assert len(get_deletion_denials(user, volume)) == is_denied
+
+
+def test_agent_with_the_name_of_longhorn_is_not_exempt():
+    identity = replace(IDENTITIES[0], subjects=(Subject(SubjectKind.USER, LONGHORN),))
+    policies = compile_admission_objects(SITE, [identity], [DEFAULT])
+    volume = build_provisioned_volume(driver="driver.longhorn.io")
+    denials = collect_denials(policies, build_delete_request(LONGHORN, "persistentvolumes", volume))
+    assert any("Delete only its PVC" in each for each in denials)
 
 
 def build_annotated_volume(annotations):
