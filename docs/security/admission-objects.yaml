@@ -4631,16 +4631,21 @@ admissionObjects:
       expression: 'object == null ? {} : object.metadata.?labels.orValue({})'
     - name: newAnnotations
       expression: 'object == null ? {} : object.metadata.?annotations.orValue({})'
-    validations:
-    - expression: >-
-        (!(request.operation in ["DELETE"]))
-        || ((oldObject == null ? "" : oldObject.metadata.?labels["kube-countersign.dev/kept"].orValue("")) == "")
-        || (((oldObject == null ? "" : oldObject.metadata.?labels["kube-countersign.dev/kept"].orValue("")) == "always")
-        && ((oldObject.?status.phase.orValue("") == "Bound")
-        || (oldObject.?spec.persistentVolumeReclaimPolicy.orValue("") != "Retain")
-        || ((oldObject == null ? "" :
-        oldObject.metadata.?annotations["kube-countersign.dev/kept"].orValue("")).endsWith('"policy":"Retain"}'))))
-        || (request.userInfo.?username.orValue("") == "system:serviceaccount:countersign:countersign-operator")
+    - name: isProvisionedAndBound
+      expression: >-
+        ((oldObject == null ? "" : oldObject.metadata.?labels["kube-countersign.dev/kept"].orValue("")) != "")
+        && (oldObject.?status.phase.orValue("") == "Bound")
+        && (!has(oldObject.metadata.deletionTimestamp))
+        && ("pv.kubernetes.io/provisioned-by" in variables.oldAnnotations)
+        && ((oldObject.?spec.persistentVolumeReclaimPolicy.orValue("") == "Delete")
+        || (((oldObject == null ? "" :
+        oldObject.metadata.?annotations["kube-countersign.dev/kept"].orValue("")).contains('"setOn":"' +
+        oldObject.metadata.?uid.orValue("") + '"'))
+        && ((oldObject == null ? "" :
+        oldObject.metadata.?annotations["kube-countersign.dev/kept"].orValue("")).matches('"policy":"Delete"[^{}]*[}]$'))))
+    - name: mayDelete
+      expression: >-
+        (request.userInfo.?username.orValue("") == "system:serviceaccount:countersign:countersign-operator")
         || ((request.userInfo.?username.orValue("") in ["system:kube-controller-manager"]
         || request.userInfo.?username.orValue("").startsWith("system:serviceaccount:kube-system:")
         && request.userInfo.?username.orValue("").substring(34) in ["attachdetach-controller", "bootstrap-signer",
@@ -4657,6 +4662,25 @@ admissionObjects:
         "statefulset-controller", "storage-version-garbage-collector", "storage-version-migrator-controller",
         "taint-eviction-controller", "token-cleaner", "ttl-after-finished-controller", "ttl-controller",
         "validatingadmissionpolicy-status-controller", "volumeattributesclass-protection-controller"]))
+        || ((request.userInfo.?username.orValue("") == "system:serviceaccount:longhorn-system:longhorn-service-account")
+        && (oldObject.?spec.csi.driver.orValue("") == "driver.longhorn.io")
+        && (!variables.agent))
+    validations:
+    - expression: (!(request.operation in ["DELETE"])) || (!variables.isProvisionedAndBound) || (variables.mayDelete)
+      message: >-
+        Countersign retains the disk of this bound PersistentVolume for undo, so deleting the volume would orphan its disk.
+        Delete only its PVC, if that still exists. The volume and its disk follow when the retention ends.
+      reason: Forbidden
+    - expression: >-
+        (!(request.operation in ["DELETE"]))
+        || ((oldObject == null ? "" : oldObject.metadata.?labels["kube-countersign.dev/kept"].orValue("")) == "")
+        || (((oldObject == null ? "" : oldObject.metadata.?labels["kube-countersign.dev/kept"].orValue("")) == "always")
+        && ((oldObject.?status.phase.orValue("") == "Bound")
+        || (oldObject.?spec.persistentVolumeReclaimPolicy.orValue("") != "Retain")
+        || ((oldObject == null ? "" :
+        oldObject.metadata.?annotations["kube-countersign.dev/kept"].orValue("")).endsWith('"policy":"Retain"}'))))
+        || (variables.isProvisionedAndBound)
+        || (variables.mayDelete)
       message: >-
         Countersign retains this PersistentVolume so that its deleted PVC can be restored. Deleting only the PersistentVolume
         would orphan its disk. To delete both permanently, a person can run: kubectl countersign discard
