@@ -8,7 +8,7 @@ import pytest
 
 from tests.controlplane.paths import ROOT
 
-LATEST: Final = "cbb46ae5"
+LATEST: Final = "b6d63ec8"
 """The release whose upgrade and rollback every run tests.
 
 After you change it, run `python -m tests.compatibility.samples` and

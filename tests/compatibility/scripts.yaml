@@ -3,8 +3,7 @@ add an agent: countersign add agent kiro --sponsor alice -n shop -o yaml
 add an agent by group: countersign add agent assisted --group via-agent -o yaml
 add an agent for each person: |
   printf 'frank@example.com\noidc:erin@example.com\n' > people
-  # cbb46ae5 has no such flag, and makes the same grant without it.
-  countersign add agent claude --each people -o yaml --all-namespaces || countersign add agent claude --each people -o yaml
+  countersign add agent claude --each people -o yaml --all-namespaces
 add a reviewer: countersign add reviewer bob@example.com --team sre -o yaml --keys 'ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIKeetWgmoNJ/zwi8aHvFinwPRLcxvxYAVs5JF+XVR5Mj bob'
 add a cloud account: countersign add cloud-account deployer --role arn:aws:iam::111122223333:role/deployer --agent kiro -o yaml
 protect a namespace: countersign protect shop --from People -o yaml

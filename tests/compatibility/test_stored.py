@@ -112,7 +112,7 @@ def test_logged_write_with_access_is_shown_with_its_reviewer(
     assert "CREATE configmaps shop-access/note-af16bb" in write
 
 
-@pytest.mark.parametrize("commit", ["8a57ad8b", "cbb46ae5"])
+@pytest.mark.parametrize("commit", ["8a57ad8b", "cbb46ae5", "b6d63ec8"])
 def test_logged_removal_is_named_as_a_change_that_may_have_ended_protection(
     commit: str, capsys: pytest.CaptureFixture[str]
 ) -> None:
@@ -122,7 +122,7 @@ def test_logged_removal_is_named_as_a_change_that_may_have_ended_protection(
     assert "alice@example.com removed" in removal
 
 
-@pytest.mark.parametrize("commit", ["dea96f50", "8a57ad8b", "cbb46ae5", "proofs"])
+@pytest.mark.parametrize("commit", ["dea96f50", "8a57ad8b", "cbb46ae5", "b6d63ec8", "proofs"])
 def test_deletions_with_proofs_stay_signed(commit: str, capsys: pytest.CaptureFixture[str]) -> None:
     assert main(["log", "deletions", "-o", "json", str(STORED / commit / "decisions.log")]) == 0
     rows = [json.loads(line) for line in capsys.readouterr().out.splitlines()]

@@ -41,8 +41,7 @@ glassAhead: 5m
 history:
   # Whether to record the history. If false, only volumes and their PVCs can be restored.
   enabled: true
-  # What happens to an agent's write if the history's webhook gives no answer. Ignore allows it without a copy. Fail denies it, so an outage stops
-  # agents' writes in all namespaces (docs/operations/outages.md).
+  # Which of an agent's writes are denied while the webhook is down. Ignore: deletions that need a copy. Fail: all (docs/operations/outages.md).
   failurePolicy: Ignore
   # The history's size limit in etcd, in MiB. Records of exec can add a twentieth to it, and recordDeletions: Always a quarter.
   sizeMiB: 128
@@ -290,16 +289,16 @@ default:
   # For how long kubectl countersign undo can restore retained volumes and recorded objects, whoever deleted or changed them. With 0s, no volumes
   # are retained, but the objects of an approved deletion, including Secrets, can still be copied for a day. Disks of own work can go sooner.
   keepDeleted: 168h
-  # OnApproval retains the volumes of approved deletions and of own work. Always retains every bound volume in advance, so that its disk stays for
-  # keepDeleted whoever deletes its PVC. By default, one that its creator deletes as own work goes at most 48 hours after its creation
-  # (docs/operations/undo.md).
-  retainVolumes: OnApproval
+  # Always keeps the disk of every bound volume for keepDeleted, whoever deletes its PVC. By default, one that its creator deletes as own work
+  # goes at most 48 hours after its creation. OnApproval retains only the volumes of approved deletions and of own work. Unset, it means Always,
+  # unless the history is off or keepDeleted is 0s (docs/operations/undo.md).
+  retainVolumes: ""
   # StorageClasses whose volumes retainVolumes: Always leaves out.
   excludedStorageClasses: []
-  # OnApproval records approved deletions, and those of requesters who need approval. Always copies every deleted object, including Secrets, so that
-  # it can be restored for keepDeleted whoever deletes it. That covers most cluster-scoped kinds, and the objects of a deleted CRD that
-  # Countersign may read (docs/operations/undo.md).
-  recordDeletions: OnApproval
+  # Always copies every deleted object, including Secrets, so that it can be restored for keepDeleted whoever deletes it. That covers most
+  # cluster-scoped kinds, and the objects of a deleted CRD that Countersign may read. OnApproval records only approved deletions, and those of
+  # requesters who need approval. Unset, it means Always, unless the history is off or keepDeleted is 0s (docs/operations/undo.md).
+  recordDeletions: ""
   # Who must approve.
   approvals:
     # How many reviewers must approve.
