@@ -100,7 +100,7 @@ def test_flood_evicts_only_the_entries_of_its_user_and_the_rest_expires(harness)
     users = [each.username for each in list_entries(harness)]
     assert (users.count(KIRO), users.count("alice")) == (2, 1)
     assert 400 < users.count("argo") < 450
-    reach = parse_json(harness.world.get("configmaps", "reach", namespace=STORE)["data"]["reach"])
+    reach = read_reach(harness)
     assert {pool: list(times) for pool, times in reach.items()} == {"always": ["payments/argo"]}
     prune(harness, timedelta(days=8))
     prune(harness)  # One pass deletes at most 300.
@@ -130,11 +130,8 @@ def test_pool_uses_the_space_that_the_others_leave_free(taken_mib, left):
 
 
 def test_entries_that_are_being_evicted_take_no_space_from_the_pool(harness):
-    now = harness.replica.clock.now()
     flood = build_entry("flood", KIRO, always=False, size=2 * MIB)
-    for entry in (flood, build_entry("accident", "alice", size=MIB)):
-        metadata = entry._replace(at=now, until=now + HOUR).metadata()
-        harness.world.create("configmaps", metadata.pop("name"), namespace=STORE, **metadata)
+    store(harness, [flood, build_entry("accident", "alice", size=MIB)])
     prune(harness)
     assert [entry.name for entry in list_entries(harness)] == ["accident"]
 
@@ -237,12 +234,40 @@ def test_crd_is_evicted_after_its_objects():
 
 def test_eviction_of_a_crds_object_is_noted_for_its_namespace_and_for_the_crd(harness):
     _, entry = build_deleted_crd(["shop"], 1, 0)
-    now = harness.replica.clock.now()
-    metadata = entry._replace(size=2 * MIB, at=now, until=now + HOUR).metadata()
-    harness.world.create("configmaps", metadata.pop("name"), namespace=STORE, **metadata)
+    store(harness, [entry._replace(size=2 * MIB)])
     prune(harness)
-    reach = parse_json(harness.world.get("configmaps", "reach", namespace=STORE)["data"]["reach"])
-    assert set(reach["always"]) == {"/argo", "shop/argo"}
+    assert set(read_reach(harness)["always"]) == {"/argo", "shop/argo"}
+
+
+def store(harness, entries):
+    now = harness.replica.clock.now()
+    for entry in entries:
+        created = entry.created and now - (entry.at - entry.created)
+        metadata = entry._replace(at=now, until=now + HOUR, created=created).metadata()
+        harness.world.create("configmaps", metadata.pop("name"), namespace=STORE, **metadata)
+
+
+def read_reach(harness):
+    return parse_json(harness.world.get("configmaps", "reach", namespace=STORE)["data"]["reach"])
+
+
+@pytest.mark.parametrize(("ordinary", "always_recorded"), [(500, 0), (0, 1300), (300, 1300)])
+def test_pass_notes_only_the_evictions_that_it_carries_out_and_the_next_follows_at_once(
+    harness, ordinary, always_recorded
+):
+    """Each entry has its own namespace, so each planned eviction would be noted."""
+    entries = [build_deletion_in(f"a-{number}", 0, size=0) for number in range(always_recorded)]
+    for number in range(ordinary):
+        entries.append(build_deletion_in(f"o-{number}", 0, size=0)._replace(always=False))
+    store(harness, entries)
+    operator = prune(harness)
+    left = {entry.name for entry in list_entries(harness)}
+    gone = {f"{entry.place.namespace}/argo" for entry in entries if entry.name not in left}
+    reach = read_reach(harness)
+    assert len(gone) == 300
+    assert {*reach.get("namespaces", ()), *reach.get("always", ())} == gone
+    operator.reconcile_once(operator.pruner)
+    assert len(list_entries(harness)) < len(left)
 
 
 def test_of_equal_namespaces_the_oldest_is_evicted():

@@ -8,7 +8,7 @@ but are never evicted (shares.py). Only the pool ALWAYS may also use what the ot
 from collections import Counter, defaultdict
 from collections.abc import Container, Iterable, Iterator, Mapping, Sequence
 from contextlib import suppress
-from datetime import UTC, datetime
+from datetime import UTC, datetime, timedelta
 from typing import Final, NamedTuple
 
 from countersign.features.undo.history.cascades import Cascades
@@ -39,11 +39,14 @@ _POOL_SHARES: Final[Mapping[str, float]] = {
 }
 AGENT_SHARE: Final = 1 / 16
 """The part of the store that one agent's first copies may fill."""
-_SMALL_NAMESPACE: Final = 1 / 8
-"""Up to this part of the pool ALWAYS, a namespace is evicted by its age, and not by its size.
+_SMALL_PART: Final = 1 / 8
+"""Up to this part of the pool ALWAYS, a user or a namespace counts as small.
 
-Otherwise, in a pool full of old preview namespaces, a new prune would be cut to the size of one.
+Small ones are not compared by size. Otherwise, in a pool full of old preview namespaces or of CI
+runs with a username each, a new prune would be cut to the size of one.
 """
+LONG_LIFETIME: Final = timedelta(days=30)
+"""An object is *short-lived* if it was deleted before it reached this age."""
 # the size in bytes of a history ConfigMap or Secret without its payload
 _OBJECT_OVERHEAD: Final = 1500
 # A header up to this size in bytes is part of that overhead. Most have about 500.
@@ -167,6 +170,16 @@ def _order_for_eviction(
     )
 
 
+def measure_lifetime(entry: HistoryEntry) -> timedelta:
+    """Return how long the deleted object had existed, but at most LONG_LIFETIME.
+
+    So no tenant can outrank an old object with older ones. An unknown lifetime counts as long.
+    """
+    if entry.created is None:
+        return LONG_LIFETIME
+    return min(max(entry.at - entry.created, timedelta()), LONG_LIFETIME)
+
+
 def select_always_recorded_to_evict(
     entries: Sequence[HistoryEntry], limits: HistoryLimits
 ) -> Iterator[tuple[HistoryEntry, HistoryEntry]]:
@@ -174,8 +187,11 @@ def select_always_recorded_to_evict(
 
     A cascade counts for the user who began it. Entries are evicted from the user who takes the most
     space, in the namespace where that user takes most, since the tenants of a GitOps tool share its
-    account. The oldest cascade there goes first, so one time for each user and namespace says which
-    deletions are incomplete. All cluster-scoped objects count as the namespace "".
+    account. All cluster-scoped objects count as the namespace "".
+
+    The oldest cascade there goes first. But it counts as later by the longest lifetime among its
+    objects, so that routine deletions go before an accident. The short-lived cascades of all small
+    users count for one user, the *crowd*, since each CI run may have its own username.
 
     Ordinary `entries` are not evicted here, but the space that they take limits the pool's size.
     """
@@ -195,11 +211,17 @@ def select_always_recorded_to_evict(
     roots = {each.name: each for each in pool}
     for root in cascades.roots:
         roots |= {each.name: root for each in cascades.expand([root])}
+    lifetimes = {root.name: measure_lifetime(root) for root in roots.values()}
+    used_by_author = Counter[str]()
+    for entry in pool:
+        root = roots[entry.name]
+        lifetimes[root.name] = max(lifetimes[root.name], measure_lifetime(entry))
+        used_by_author[root.author] += costs[entry.name]
     # Within a cascade, its causes go last, since they connect the rest. So does a CRD, which has
     # the same time as its objects.
     pool.sort(
         key=lambda each: (
-            roots[each.name].at,
+            roots[each.name].at.timestamp() + lifetimes[roots[each.name].name].total_seconds(),
             bool(each.object_count),
             roots[each.name] is each,
             cascades.has_effects(each),
@@ -207,18 +229,21 @@ def select_always_recorded_to_evict(
         )
     )
     # For each user and namespace, the positions in `pool`. The entry to evict next comes last.
-    queues: defaultdict[str, dict[str, list[int]]] = defaultdict(dict)
-    by_user = Counter[str]()
-    by_namespace: defaultdict[str, Counter[str]] = defaultdict(Counter)
+    # The crowd is the user None.
+    queues: defaultdict[str | None, dict[str, list[int]]] = defaultdict(dict)
+    by_user = Counter[str | None]()
+    by_namespace: defaultdict[str | None, Counter[str]] = defaultdict(Counter)
     for position, entry in reversed(list(enumerate(pool))):
-        user = roots[entry.name].author
+        root = roots[entry.name]
+        is_small = used_by_author[root.author] <= size * _SMALL_PART
+        user = None if is_small and lifetimes[root.name] < LONG_LIFETIME else root.author
         namespace = entry.place.effective_namespace
         queues[user].setdefault(namespace, []).append(position)
         by_user[user] += costs[entry.name]
         by_namespace[user][namespace] += costs[entry.name]
     while over > 0:
         user = max(by_user, key=by_user.__getitem__)
-        namespace = _choose_namespace(queues[user], by_namespace[user], size * _SMALL_NAMESPACE)
+        namespace = _choose_namespace(queues[user], by_namespace[user], size * _SMALL_PART)
         entry = pool[queues[user][namespace].pop()]
         if not queues[user][namespace]:
             del queues[user][namespace]
@@ -233,7 +258,7 @@ def _choose_namespace(
 ) -> str:
     """Return the namespace to evict from next, which is the one that uses the most bytes.
 
-    All up to `small_bytes` count as equal. Of equal ones, that with the oldest cascade is chosen.
+    All up to `small_bytes` count as equal. Of equal ones, that with the first position is chosen.
     """
     return max(queues, key=lambda name: (max(used_bytes[name], small_bytes), -queues[name][-1]))
 

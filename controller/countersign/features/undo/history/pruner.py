@@ -9,6 +9,7 @@ from collections import defaultdict
 from collections.abc import Callable, Sequence
 from contextlib import suppress
 from datetime import datetime, timedelta
+from itertools import islice
 from typing import Final
 
 from countersign.api.history import LABEL_NAMESPACE, get_history_namespace
@@ -216,7 +217,7 @@ class HistoryPruneReconciler:
         await self._publish_full_shares(list_full_shares(shares))
         await self._erase_arguments()
 
-        if len(removals) > _MAX_DELETIONS_PER_PASS:
+        if len(removals) >= _MAX_DELETIONS_PER_PASS:
             return now  # Go on as soon as the other reconcilers have had their turn.
         self._due = now + _PRUNE_INTERVAL * (1 + len(entries) // _ENTRIES_PER_INTERVAL)
         return None
@@ -228,10 +229,14 @@ class HistoryPruneReconciler:
 
         `current` pairs each unexpired entry with the name of its deletion record, or "". Each time
         comes with its pool and with whose entry it was, so that `undo` can say what is incomplete.
+
+        The plan has only as many evictions as one pass carries out. Choosing each one takes time,
+        during which the operator cannot renew its Lease.
         """
         ordinary = [(entry, record_name) for entry, record_name in current if not entry.always]
         never_evicted = {entry.name for entry in first_copies}
-        evictions = list(select_history_entries_to_evict(ordinary, self._limits, never_evicted))
+        selected = select_history_entries_to_evict(ordinary, self._limits, never_evicted)
+        evictions = list(islice(selected, _MAX_DELETIONS_PER_PASS))
         times = [(pool, entry.author, render_time(entry.at)) for entry, pool in evictions]
         for entry, pool in evictions:
             if pool in (DELETIONS, UPDATES):
@@ -241,7 +246,8 @@ class HistoryPruneReconciler:
         # An entry of `recordDeletions: Always` counts for the deletion that began its cascade.
         evicted = {entry.name for entry, _ in evictions}
         remaining = [entry for entry, _ in current if entry.name not in evicted]
-        for entry, root in select_always_recorded_to_evict(remaining, self._limits):
+        always_recorded = select_always_recorded_to_evict(remaining, self._limits)
+        for entry, root in islice(always_recorded, _MAX_DELETIONS_PER_PASS - len(evictions)):
             evictions.append((entry, ALWAYS))
             # `undo` can select the object of a deleted CRD by its namespace, or by the CRD.
             root_namespace = "" if root.is_cluster_copy else root.place.effective_namespace
