@@ -89,8 +89,7 @@ def test_service_mesh_injection_is_disabled_by_default(chart: Chart, process: st
         "sidecar.istio.io/inject": "false",
         "istio.io/dataplane-mode": "none",
     }.items() <= template["labels"].items()
-    ours = {"kube-countersign.dev/answers": "/rules"} if process == "webhook" else {}
-    assert template["annotations"] == {"linkerd.io/inject": "disabled", **ours}
+    assert template["annotations"] == {"linkerd.io/inject": "disabled"}
 
 
 def test_service_mesh_opt_out_can_be_removed(chart: Chart) -> None:

@@ -72,7 +72,6 @@ def test_upgrade_notes_warn_that_a_rebuilt_image_needs_a_new_tag(
     )
     notes = yaml.safe_load(shown.stdout)["notes"]
     assert "Check that protection works after this upgrade" in notes
-    assert "--set default.recordDeletions=OnApproval" in notes
     assert ("If you rebuilt that image, give it a new tag" in notes) is told
     assert (f"Its pods run {IMAGE}:{VERSION}." in notes) is told
 

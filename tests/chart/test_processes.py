@@ -215,12 +215,7 @@ def test_custom_pod_settings_reach_the_pod_template(chart: Chart, process: str) 
         **shipped["template"]["metadata"]["labels"],
         **CHOSEN["podLabels"],
     }
-    ours = {"kube-countersign.dev/answers": "/rules"} if process == "webhook" else {}
-    assert template["annotations"] == {
-        "linkerd.io/inject": "disabled",
-        **ours,
-        **CHOSEN["podAnnotations"],
-    }
+    assert template["annotations"] == {"linkerd.io/inject": "disabled", **CHOSEN["podAnnotations"]}
 
 
 @pytest.mark.parametrize(

@@ -346,12 +346,6 @@ def test_uninstall_leaves_only_countersigns_stored_records(own, before, dead, fl
     finally:
         _life.stop_processes(own)
     assert not may_agent_read(own), "the permissions that we grant end with our protection"
-    left_by_cbb46ae5 = manifest("ClusterRole", "countersign-agent")
-    with own.api.temporary(path("clusterroles"), left_by_cbb46ae5):
-        other = own.helm(
-            "alice", "install", "other", CHART, "--namespace", "countersign", "--dry-run=server"
-        )
-    assert "kubectl delete clusterroles countersign-agent " in other.stderr
     wait_until_unprotected(own)
     assert list_names(own, "changerequests") == requests
     assert "bob" in list_names(own, "reviewers")

@@ -69,8 +69,6 @@ def test_upgrade_and_rollback_keep_everything_that_either_version_stored(
 
     switch_version(own, "helm upgrade", ROOT, for_rollback)
     assert sorted(own.list_admission_objects()) == names_in_new_installation
-    role = own.api.get(path("clusterroles", "countersign-agent"))
-    assert "helm.sh/resource-policy" not in role["metadata"]["annotations"]
     # A GitOps tool changes that environment, and creates it again.
     own.api.patch(f"{environments}/schemas", {"spec": {"keepDeleted": "8d"}})
     own.api.delete(f"{environments}/schemas")
@@ -80,7 +78,6 @@ def test_upgrade_and_rollback_keep_everything_that_either_version_stored(
     check_log(new, for_upgrade, newer)
 
     held = hold_disk(own, disks)
-    [_] = _life.run_documented_commands(own, "alice", PAGE, only="for volume")
     switch_version(own, "helm rollback", release, newer)
     held.wait_for("Released", "always")
     assert held.ledger.exists()

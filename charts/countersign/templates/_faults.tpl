@@ -124,15 +124,6 @@
 {{- $faults = append $faults (printf "Countersign is already installed in the namespace %s without Helm, and a cluster can have only one. Remove it first: run kubectl delete -f on the manifests that installed it." $at) -}}
 {{- end -}}
 {{- end -}}
-{{- /* Only cbb46ae5 leaves these roles behind. Delete this check in the next release. */ -}}
-{{- $kept := lookup "rbac.authorization.k8s.io/v1" "ClusterRole" "" "countersign-agent" -}}
-{{- if and $kept (not $role) -}}
-{{- $by := dig "metadata" "annotations" "meta.helm.sh/release-name" "" $kept -}}
-{{- $in := dig "metadata" "annotations" "meta.helm.sh/release-namespace" "" $kept -}}
-{{- if or (ne $by .Release.Name) (ne $in .Release.Namespace) -}}
-{{- $faults = append $faults "An earlier installation left the agents' ClusterRoles behind. Delete them, and this release creates them again: kubectl delete clusterroles countersign-agent countersign-agent-builtin countersign-agent-secrets" -}}
-{{- end -}}
-{{- end -}}
 {{- with lookup "v1" "Namespace" "" (printf "%s-history" (trunc 55 .Release.Namespace)) -}}
 {{- if ne (dig "metadata" "annotations" "meta.helm.sh/release-name" $.Release.Name .) $.Release.Name -}}
 {{- $faults = append $faults (printf "An earlier installation left its history namespace behind. Let this release adopt it: kubectl annotate namespace %s --overwrite meta.helm.sh/release-name=%s" .metadata.name $.Release.Name) -}}

@@ -84,9 +84,7 @@ spec:
       labels:
         {{- merge (deepCopy ($own.podLabels | default dict)) (include "countersign.labels" $root | fromYaml) | toYaml | nindent 8 }}
         app.kubernetes.io/component: {{ .process }}
-      {{- /* Without this annotation, the previous release's operator turns on denying policies during an upgrade. Remove it in the next release. */}}
-      {{- $answers := eq .process "webhook" | ternary (dict "kube-countersign.dev/answers" "/rules") dict }}
-      {{- with merge $answers ($own.podAnnotations | default dict) }}
+      {{- with $own.podAnnotations }}
       annotations:
         {{- toYaml . | nindent 8 }}
       {{- end }}

@@ -107,8 +107,6 @@ metadata:
     {{- include "countersign.labels" . | nindent 4 }}
   annotations:
     kube-countersign.dev/history: {{ ternary "off" "on" (eq (toString (.Values.history).enabled) "false") | quote }}
-    # Without this, the previous release's plugin reports an unknown period. Remove it in the next release.
-    kube-countersign.dev/coverage: "true"
     {{- with .Values.exemptFinalizers }}
     kube-countersign.dev/exempt-finalizers: {{ join " " . | quote }}
     {{- end }}
