@@ -413,7 +413,8 @@ def test_the_timeline_ends_with_the_current_state(outcome, last):
 
 
 def test_long_list_of_reviewers_is_truncated_with_a_note():
-    request = make_deletion({"eligibleReviewers": [f"person-{number}" for number in range(1000)]})
+    reviewers = [f"person-{number}" for number in range(1000)]
+    request = make_deletion({"eligibleReviewers": reviewers, "remainingReviewers": reviewers})
     [eligible] = [
         fact.text for fact in list_request_details(request, (), NOW) if fact.title == "Can approve"
     ]

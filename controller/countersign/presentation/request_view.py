@@ -339,7 +339,7 @@ def parse_change_request_view(document: JsonObject) -> RequestView:
         eligible_reviewers=(
             tuple(get_list(status, "eligibleReviewers")) if "eligibleReviewers" in status else None
         ),
-        remaining_reviewers=_read_remaining_reviewers(status, approvals),
+        remaining_reviewers=tuple(get_list(status, "remainingReviewers")),
         shortfalls=read_shortfalls(status),
         confirmer=get_string(status, "confirmer"),
         suspension=conditions.get(REQUEST_CONDITION, StatusCondition()).message,
@@ -375,19 +375,6 @@ def _read_change_lines(spec: JsonObject) -> tuple[str, ...]:
     if _read_target(get_mapping(spec, "target")).kind != f"reviewers.{GROUP}":
         return tuple(lines)
     return tuple(line for line in lines if not _EMPTY_KEY_LIST.fullmatch(line))
-
-
-def _read_remaining_reviewers(
-    status: JsonObject, approvals: Sequence[ApprovalView]
-) -> tuple[str, ...]:
-    """Returns the reviewers whose approval would help.
-
-    A status without `remainingReviewers`, as written before the operator listed them, has only
-    `eligibleReviewers`. That list includes the reviewers who have already approved.
-    """
-    field = "remainingReviewers" if "remainingReviewers" in status else "eligibleReviewers"
-    approvers = {approval.reviewer for approval in approvals}
-    return tuple(name for name in get_list(status, field) if name not in approvers)
 
 
 def _read_target(target: JsonObject) -> TargetView:

@@ -53,13 +53,6 @@ def test_request_waits_only_for_the_team_that_is_missing(listed, reviewer, title
     assert "security" in shown
 
 
-def test_status_of_an_older_operator_waits_for_every_eligible_reviewer(listed):
-    desk = FakeReviewKubectl(build_change_request())
-    status = desk.objects["changerequests", "", PAYMENTS]["status"]
-    del status["remainingReviewers"], status["shortfalls"]
-    assert listed(desk).startswith("Waiting for you, bob:")
-
-
 @pytest.mark.parametrize(
     ("requester", "title"),
     [

@@ -92,6 +92,7 @@ class WebUiSite:
                     "outcome": "Pending",
                     "message": "",
                     "eligibleReviewers": REVIEWERS,
+                    "remainingReviewers": REVIEWERS,
                     **build_reviewed_status(),
                     **(status or {}),
                 },

@@ -62,7 +62,8 @@ def test_typed_comment_survives_an_expired_session(site, dora):
 def test_list_refresh_preserves_focus_and_scroll_position(site, dora):
     page = dora.page
     name = "a-name-as-long-as-kubernetes-takes-it-" + "x" * 25
-    site.add_deletion_request(name, status={"eligibleReviewers": ["erin"]})
+    status = {"eligibleReviewers": ["erin"], "remainingReviewers": ["erin"]}
+    site.add_deletion_request(name, status=status)
     page.goto(URL)
     link = page.get_by_role("link", name=name)
     link.focus()
