@@ -166,7 +166,7 @@ def store_evictions(plugin: _versions.Plugin) -> None:
         if not cluster.api.exists(reach):
             return False
         pools = json.loads(cluster.api.get(reach).get("data", {}).get("reach", "{}"))
-        return "namespaces" in pools and "always" in pools
+        return "namespaces" in pools and ("always" in pools or "routine" in pools)
 
     waiting.until(has_evicted_from_both, "both pools were to evict a copy")
     # The remaining copies are too large for a sample.

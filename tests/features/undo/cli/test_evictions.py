@@ -36,6 +36,7 @@ def evict(cluster, pool, key, at=NOW + HOUR):
     ("pool", "key", "choice", "status"),
     [
         ("always", "shop/argo", PRUNE, 1),
+        ("routine", "shop/argo", PRUNE, 1),
         ("always", "bank/argo", PRUNE, 0),
         ("always", "shop/flux", PRUNE, 0),
         ("always", "bank/argo", {"by": "argo", "since": NOW}, 1),
@@ -66,8 +67,9 @@ def test_agent_that_is_selected_by_its_username(cluster):
 
 
 @pytest.mark.parametrize(("name", "is_named"), [("shop", True), ("shop/key", True), ("b", False)])
-def test_name_of_which_no_entry_is_left(cluster, name, is_named):
-    evict(cluster, "always", "shop/argo")
+@pytest.mark.parametrize("section", ["always", "routine"])
+def test_name_of_which_no_entry_is_left(cluster, section, name, is_named):
+    evict(cluster, section, "shop/argo")
     with pytest.raises(CountersignError) as raised:
         cluster.undo(name)
     assert ("evicted copies of what argo" in str(raised.value)) == is_named
@@ -84,6 +86,20 @@ def test_part_of_a_cascade_is_incomplete_only_if_something_went_with_it(cluster,
     evict(cluster, "always", "shop/argo")
     cluster.undo(name)
     assert ("evicted" in cluster.shown) == bool(status)
+
+
+@pytest.mark.parametrize(("section", "status"), [("routine", 0), ("always", 1)])
+def test_later_routine_deletions_of_the_same_user_leave_an_object_whole(cluster, section, status):
+    delete(cluster, create(cluster, "key"))
+    evict(cluster, section, "shop/argo")
+    assert (cluster.undo("shop/key"), "evicted" in cluster.shown) == (status, bool(status))
+
+
+@pytest.mark.parametrize("key", ["shop/argo", "/argo"])
+def test_short_lived_object_that_was_deleted_beside_a_namespace_may_be_evicted(cluster, key):
+    delete_namespace(cluster)
+    evict(cluster, "routine", key)
+    assert (cluster.undo("shop"), "evicted" in cluster.shown) == (1, True)
 
 
 @pytest.mark.parametrize(
@@ -144,6 +160,7 @@ def test_doctor_says_how_far_back_recorded_deletions_reach(cluster, spec, pool, 
     ("pool", "key", "part"),
     [
         ("always", "/argo", "for cluster-scoped objects"),
+        ("routine", "shop/argo", "in namespace shop"),
         ("always", "/", "for cluster-scoped objects"),
         ("deletions", "kiro", "for kiro"),
         ("deletions", "", "for the built-in controllers"),

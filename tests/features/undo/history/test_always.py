@@ -270,6 +270,25 @@ def test_pass_notes_only_the_evictions_that_it_carries_out_and_the_next_follows_
     assert len(list_entries(harness)) < len(left)
 
 
+@pytest.mark.parametrize(
+    ("days", "is_effect", "section"),
+    [(29, False, "routine"), (30, False, "always"), (1, True, "always")],
+)
+def test_eviction_is_noted_as_routine_only_for_a_short_lived_object_without_a_cause(
+    harness, days, is_effect, section
+):
+    created = NOW - timedelta(days=days)
+    if is_effect:
+        effect = build_entry("effect", created=created, size=2 * MIB, owners=("root",))
+        store(harness, [build_entry("root", "argo", created=created), effect])
+    else:
+        store(harness, [build_entry("root", "argo", created=created, size=2 * MIB)])
+    prune(harness)
+    assert {name: list(times) for name, times in read_reach(harness).items()} == {
+        section: ["shop/argo"]
+    }
+
+
 def test_of_equal_namespaces_the_oldest_is_evicted():
     entries = [build_deletion_in(f"preview-{number}", number) for number in range(6)]
     assert [each for each, _ in evict_without_free_space(entries, SMALL)] == entries[:1]

@@ -27,6 +27,10 @@ SIGNED, DELETIONS, UPDATES = "signed", "deletions", "updates"
 CONNECTIONS: Final = "connections"
 BY_NAMESPACE: Final = "namespaces"
 """The key in `REACH` for the times of DELETIONS and UPDATES by namespace. It names no pool."""
+ROUTINE: Final = "routine"
+"""The key in `REACH` for the times of those entries of ALWAYS that began a cascade, and whose
+object was short-lived. Evicting one takes nothing from a cascade whose first entry is still there.
+"""
 UNKNOWN_DELETER: Final = "an unknown user"
 """The `Eviction.user` of a deletion that admission never saw."""
 _POOL_SHARES: Final[Mapping[str, float]] = {
@@ -76,6 +80,8 @@ class Eviction(NamedTuple):
     namespace: str
     user: str
     newest: datetime
+    is_routine: bool = False
+    """Whether this time of the pool ALWAYS is stored under ROUTINE."""
 
 
 def compute_entry_storage_cost(entry: HistoryEntry, limits: HistoryLimits) -> int:
@@ -270,8 +276,9 @@ def build_eviction_key(namespace: str, username: str) -> str:
 
 def parse_evictions(reach: JsonObject) -> list[Eviction]:
     evictions = []
-    for pool in (SIGNED, DELETIONS, UPDATES, BY_NAMESPACE, ALWAYS):
-        for key, time in get_string_map(reach, pool).items():
+    for section in (SIGNED, DELETIONS, UPDATES, BY_NAMESPACE, ALWAYS, ROUTINE):
+        pool = ALWAYS if section == ROUTINE else section
+        for key, time in get_string_map(reach, section).items():
             namespace = ""
             user = key
             if pool in (BY_NAMESPACE, ALWAYS):
@@ -280,5 +287,5 @@ def parse_evictions(reach: JsonObject) -> list[Eviction]:
                 user = UNKNOWN_DELETER
             with suppress(ValueError, OverflowError):
                 newest = datetime.fromisoformat(time).astimezone(UTC)
-                evictions.append(Eviction(pool, namespace, user, newest))
+                evictions.append(Eviction(pool, namespace, user, newest, section == ROUTINE))
     return evictions

@@ -30,10 +30,13 @@ from countersign.features.undo.history.entry import (
 from countersign.features.undo.history.eviction import (
     BY_NAMESPACE,
     DELETIONS,
+    LONG_LIFETIME,
+    ROUTINE,
     SIGNED,
     UPDATES,
     HistoryLimits,
     build_eviction_key,
+    measure_lifetime,
     select_always_recorded_to_evict,
     select_history_entries_to_evict,
 )
@@ -249,11 +252,13 @@ class HistoryPruneReconciler:
         always_recorded = select_always_recorded_to_evict(remaining, self._limits)
         for entry, root in islice(always_recorded, _MAX_DELETIONS_PER_PASS - len(evictions)):
             evictions.append((entry, ALWAYS))
+            is_routine = entry is root and measure_lifetime(root) < LONG_LIFETIME
+            section = ROUTINE if is_routine else ALWAYS
             # `undo` can select the object of a deleted CRD by its namespace, or by the CRD.
             root_namespace = "" if root.is_cluster_copy else root.place.effective_namespace
             for namespace in {root_namespace, entry.place.effective_namespace}:
                 key = build_eviction_key(namespace, root.username)
-                times.append((ALWAYS, key, render_time_microseconds(root.at)))
+                times.append((section, key, render_time_microseconds(root.at)))
         return evictions, times
 
     async def _erase_arguments(self) -> None:

@@ -44,6 +44,8 @@ class _Period(NamedTuple):
     user: str
     """Empty for all users."""
     since: datetime
+    ignores_routine: bool = False
+    """Whether only a cascade's effects matter, which are never stored under ROUTINE."""
 
 
 def find_evicted_users(
@@ -125,10 +127,11 @@ def _list_cascade_periods(
         is_selected = any(cause.uid in deleted_uids for cause in (root, *causes))
         if not is_selected:
             continue
-        since = root.at
-        if root.place.is_namespace:
-            since -= LONGEST_PRUNE  # A tool may have deleted its contents first, one by one.
-        yield _Period(ALWAYS, root.place.effective_namespace, root.username, since)
+        namespace = root.place.effective_namespace
+        if root.place.is_namespace:  # A tool may have deleted its contents first, one by one.
+            yield _Period(ALWAYS, namespace, root.username, root.at - LONGEST_PRUNE)
+        else:
+            yield _Period(ALWAYS, namespace, root.username, root.at, ignores_routine=True)
         # Cluster-scoped objects may have gone in the same accident.
         for user in (root.username, UNKNOWN_DELETER):
             yield _Period(ALWAYS, "", user, root.at - LONGEST_PRUNE)
@@ -168,17 +171,19 @@ def _list_periods_of_disks(
 
 def _match_periods(context: Context, periods: Iterable[_Period]) -> list[str]:
     """Returns the users whose newest evicted entry falls into one of the periods."""
-    starts: dict[tuple[str, str, str], datetime] = {}
+    starts: dict[tuple[str, str, str, bool], datetime] = {}
     for period in periods:
-        key = (period.pool, period.namespace, period.user.casefold())
+        key = (period.pool, period.namespace, period.user.casefold(), period.ignores_routine)
         starts[key] = min(period.since, starts.get(key, period.since))
     if not (starts and context.reader.store.namespace):
         return []
     users = set()
     for eviction in parse_evictions(context.reader.read_eviction_times()):
         namespaces = (eviction.namespace, ANY_NAMESPACE)
-        for namespace, user in product(namespaces, (eviction.user.casefold(), "")):
-            since = starts.get((eviction.pool, namespace, user))
+        usernames = (eviction.user.casefold(), "")
+        ignores_routine = (False,) if eviction.is_routine else (False, True)
+        for key in product([eviction.pool], namespaces, usernames, ignores_routine):
+            since = starts.get(key)
             if eviction.user and since and eviction.newest >= since:
                 users.add(eviction.user)
     return sorted(users)
