@@ -1042,8 +1042,6 @@ metadata:
     helm.sh/chart: countersign-0.1.0
   annotations:
     kube-countersign.dev/history: "on"
-    # Without this, the previous release's plugin reports an unknown period. Remove it in the next release.
-    kube-countersign.dev/coverage: "true"
 roleRef: {apiGroup: rbac.authorization.k8s.io, kind: ClusterRole, name: countersign-history}
 subjects:
 - {kind: ServiceAccount, name: countersign-operator, namespace: countersign}
@@ -1568,7 +1566,6 @@ spec:
         sidecar.istio.io/inject: "false"
         app.kubernetes.io/component: webhook
       annotations:
-        kube-countersign.dev/answers: /rules
         linkerd.io/inject: disabled
     spec:
       serviceAccountName: countersign-webhook
