@@ -257,8 +257,8 @@ def test_pass_notes_only_the_evictions_that_it_carries_out_and_the_next_follows_
 ):
     """Each entry has its own namespace, so each planned eviction would be noted."""
     entries = [build_deletion_in(f"a-{number}", 0, size=0) for number in range(always_recorded)]
-    for number in range(ordinary):
-        entries.append(build_deletion_in(f"o-{number}", 0, size=0)._replace(always=False))
+    others = [build_deletion_in(f"o-{number}", 0, size=0) for number in range(ordinary)]
+    entries += [entry._replace(always=False) for entry in others]
     store(harness, entries)
     operator = prune(harness)
     left = {entry.name for entry in list_entries(harness)}

@@ -1,6 +1,6 @@
 """In a full history, an accident's copies outlive routine deletions, and those of other tenants."""
 
-from datetime import UTC, datetime, timedelta
+from datetime import UTC, datetime
 from itertools import count
 from random import Random
 from typing import NamedTuple
@@ -202,6 +202,16 @@ def test_tenant_does_not_evict_even_the_short_lived_copies_of_another(users, nam
 def test_tenant_with_many_usernames_and_namespaces_does_not_evict_long_lived_copies(lifetime):
     ours = [delete("alice", "ours", lifetime=30 * DAY) for _ in range(20)]
     theirs = flood(number_names("mallory", 50), number_names("theirs", 50), lifetime)
+    assert count_lost(ours, theirs) == 0
+
+
+@pytest.mark.parametrize("large_users", range(2, 9))
+def test_tenant_gains_nothing_by_putting_only_some_deletions_into_the_crowd(large_users):
+    """It tries to make the crowd the largest user, while its namespace there counts as small."""
+    ours = [delete("alice", "ours") for _ in range(100)]
+    in_crowd = CAPACITY // 8 - 5
+    theirs = flood(number_names("run", in_crowd), ["theirs"])[:in_crowd]
+    theirs += flood(number_names("mallory", large_users), ["theirs"])[in_crowd + 100 :]
     assert count_lost(ours, theirs) == 0
 
 

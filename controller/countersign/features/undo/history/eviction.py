@@ -43,12 +43,14 @@ _POOL_SHARES: Final[Mapping[str, float]] = {
 }
 AGENT_SHARE: Final = 1 / 16
 """The part of the store that one agent's first copies may fill."""
-_SMALL_PART: Final = 1 / 8
-"""Up to this part of the pool ALWAYS, a user or a namespace counts as small.
+_SMALL_NAMESPACE: Final = 1 / 8
+"""Up to this part of the pool ALWAYS, a namespace is evicted by its age, and not by its size.
 
-Small ones are not compared by size. Otherwise, in a pool full of old preview namespaces or of CI
-runs with a username each, a new prune would be cut to the size of one.
+Otherwise, in a pool full of old preview namespaces, a new prune would be cut to the size of one.
 """
+# Larger than that, or a tenant with some usernames could make the crowd the largest user, and still
+# have only a small namespace in it.
+_SMALL_USER: Final = 2 * _SMALL_NAMESPACE
 LONG_LIFETIME: Final = timedelta(days=30)
 """An object is *short-lived* if it was deleted before it reached this age."""
 # the size in bytes of a history ConfigMap or Secret without its payload
@@ -241,7 +243,7 @@ def select_always_recorded_to_evict(
     by_namespace: defaultdict[str | None, Counter[str]] = defaultdict(Counter)
     for position, entry in reversed(list(enumerate(pool))):
         root = roots[entry.name]
-        is_small = used_by_author[root.author] <= size * _SMALL_PART
+        is_small = used_by_author[root.author] <= size * _SMALL_USER
         user = None if is_small and lifetimes[root.name] < LONG_LIFETIME else root.author
         namespace = entry.place.effective_namespace
         queues[user].setdefault(namespace, []).append(position)
@@ -249,7 +251,7 @@ def select_always_recorded_to_evict(
         by_namespace[user][namespace] += costs[entry.name]
     while over > 0:
         user = max(by_user, key=by_user.__getitem__)
-        namespace = _choose_namespace(queues[user], by_namespace[user], size * _SMALL_PART)
+        namespace = _choose_namespace(queues[user], by_namespace[user], size * _SMALL_NAMESPACE)
         entry = pool[queues[user][namespace].pop()]
         if not queues[user][namespace]:
             del queues[user][namespace]
