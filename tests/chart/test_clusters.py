@@ -100,7 +100,7 @@ def test_service_mesh_opt_out_can_be_removed(chart: Chart) -> None:
         }
     }
     template = get_deployment_spec(chart, "webhook", values)["template"]["metadata"]
-    assert "linkerd.io/inject" not in template["annotations"]
+    assert "annotations" not in template
     assert "sidecar.istio.io/inject" not in template["labels"]
 
 
