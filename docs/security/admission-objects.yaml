@@ -2119,7 +2119,7 @@ admissionObjects:
     rules:
     - apiGroups: ['']
       apiVersions: ['*']
-      operations: [DELETE]
+      operations: [DELETE, UPDATE]
       resources:
       - configmaps
       - endpoints
@@ -2149,7 +2149,7 @@ admissionObjects:
       - scheduling.k8s.io
       - storage.k8s.io
       apiVersions: ['*']
-      operations: [DELETE]
+      operations: [DELETE, UPDATE]
       resources: ['*']
       scope: '*'
     failurePolicy: Fail
@@ -2161,7 +2161,7 @@ admissionObjects:
         values: [countersign, countersign-history]
     objectSelector: {}
     sideEffects: NoneOnDryRun
-    timeoutSeconds: 5
+    timeoutSeconds: 10
     admissionReviewVersions: [v1]
     matchConditions:
     - name: condition-1
@@ -2175,6 +2175,15 @@ admissionObjects:
         || ((request.resource.resource + (request.resource.group == "" ? "" : "." + request.resource.group) in ["pods",
         "replicasets.apps", "controllerrevisions.apps", "endpointslices.discovery.k8s.io", "jobs.batch"])
         && (oldObject.metadata.?ownerReferences.orValue([]).exists(owner, owner.?controller.orValue(false)))))
+    - name: condition-3
+      expression: >-
+        (request.operation in ["DELETE"])
+        || (object.?metadata.ownerReferences.orValue([]).exists(new, (oldObject == null
+        || !(oldObject.?metadata.ownerReferences.orValue([]).exists(old, old.?apiVersion.orValue("") ==
+        new.?apiVersion.orValue("")
+        && !((!(old.?kind.orValue("") == new.?kind.orValue(""))
+        || !(old.?name.orValue("") == new.?name.orValue(""))
+        || !(old.?uid.orValue("") == new.?uid.orValue("")))))))))
   - name: always.history.kube-countersign.dev
     clientConfig:
       service:
@@ -2249,7 +2258,7 @@ admissionObjects:
       service:
         namespace: countersign
         name: countersign-webhook
-        path: /cluster-deletions/UID-OF-HISTORY-NAMESPACE
+        path: /deletions/UID-OF-HISTORY-NAMESPACE
         port: 443
       caBundle: CERTIFICATES
     rules:
@@ -2322,7 +2331,7 @@ admissionObjects:
       service:
         namespace: countersign
         name: countersign-webhook
-        path: /cluster-deletions/UID-OF-HISTORY-NAMESPACE
+        path: /deletions/UID-OF-HISTORY-NAMESPACE
         port: 443
       caBundle: CERTIFICATES
     rules:
@@ -2348,7 +2357,7 @@ admissionObjects:
       service:
         namespace: countersign
         name: countersign-webhook
-        path: /cluster-deletions/UID-OF-HISTORY-NAMESPACE
+        path: /deletions/UID-OF-HISTORY-NAMESPACE
         port: 443
       caBundle: CERTIFICATES
     rules:
