@@ -178,6 +178,7 @@ def test_only_new_skips_of_the_history_fire(assert_firing, suffixes):
     assert_firing(dict.fromkeys(series, "_x60 1x60"), "HistorySkipped")
     assert_firing(dict.fromkeys(series, "1x59 2x60"), "HistorySkipped")
     others = {name.replace("history", "label"): "0+1x120" for name in series}
+    others |= {name.replace("always", "namespaces-copy"): "0+1x120" for name in series}
     assert_firing(dict.fromkeys(series, "1x59 stale 1x59") | others)
 
 

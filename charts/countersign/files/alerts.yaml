@@ -67,13 +67,14 @@ groups:
   - alert: CountersignHistorySkipped
     # A series begins with its first failure, which increase() does not see.
     # Kubernetes 1.38 deprecates the name that ends in _count.
+    # If a call to a webhook NAME-copy fails, the webhook NAME makes the deletion wait.
     expr: |-
       sum by (name) (
-        increase(apiserver_admission_webhook_fail_open_count{name=~".+[.]history[.]kube-countersign[.]dev"}[15m]) > 0
-        or (apiserver_admission_webhook_fail_open_count{name=~".+[.]history[.]kube-countersign[.]dev"}
+        increase(apiserver_admission_webhook_fail_open_count{name=~".+[.]history[.]kube-countersign[.]dev", name!~".+-copy[.].+"}[15m]) > 0
+        or (apiserver_admission_webhook_fail_open_count{name=~".+[.]history[.]kube-countersign[.]dev", name!~".+-copy[.].+"}
           unless last_over_time(apiserver_admission_webhook_fail_open_count[1h] offset 15m))
-        or increase(apiserver_admission_webhook_fail_open_total{name=~".+[.]history[.]kube-countersign[.]dev"}[15m]) > 0
-        or (apiserver_admission_webhook_fail_open_total{name=~".+[.]history[.]kube-countersign[.]dev"}
+        or increase(apiserver_admission_webhook_fail_open_total{name=~".+[.]history[.]kube-countersign[.]dev", name!~".+-copy[.].+"}[15m]) > 0
+        or (apiserver_admission_webhook_fail_open_total{name=~".+[.]history[.]kube-countersign[.]dev", name!~".+-copy[.].+"}
           unless last_over_time(apiserver_admission_webhook_fail_open_total[1h] offset 15m))
       ) > 0
     labels: {severity: warning}
