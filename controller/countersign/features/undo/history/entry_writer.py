@@ -50,7 +50,7 @@ class HistoryWriteFailure(NamedTuple):
         return "the history could not be written"
 
     def __str__(self) -> str:
-        if self.is_metadata_dropped:
+        if self.is_metadata_dropped or not self.status:
             return self.description
         return f"writing the history failed with HTTP status {self.status}"
 
