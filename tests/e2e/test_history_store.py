@@ -9,6 +9,7 @@ import pytest
 from countersign.kube.document import parse_json
 from tests.controlplane import waiting
 from tests.controlplane.api import path
+from tests.controlplane.cluster import build_environment_label
 from tests.controlplane.objects import build_crd, manifest, pod, unique_name
 from tests.e2e._store import STORE, list_history_entries, wait_for_store
 from tests.support.person import ShellUser
@@ -145,3 +146,26 @@ def test_each_connection_to_a_pod_is_recorded_without_its_arguments(cluster):
     waiting.until(lambda: len(list_history_entries(cluster, name)) >= 3, "they were to be recorded")
     found = sorted((each.subresource, each.size) for each in list_history_entries(cluster, name))
     assert found == [(each, 0) for each in subresources]
+
+
+@pytest.mark.nightly(reason="creates an environment")
+@pytest.mark.parametrize("is_machine", [False, True])
+def test_approved_update_that_unprotects_a_namespace_is_recorded(cluster, is_machine):
+    user = "alice"
+    if is_machine:
+        user = cluster.new_service_account(
+            unique_name("pipeline"), "cluster-admin", namespace=cluster.namespace()
+        )
+    with cluster.protected(protect_from="Everyone") as environment:
+        namespace = cluster.inside(environment)
+        patch = {"metadata": {"labels": {build_environment_label(environment): None}}}
+
+        def list_updates():
+            entries = list_history_entries(cluster, namespace)
+            return [entry for entry in entries if entry.operation == "UPDATE"]
+
+        request = cluster.patch(user, path("namespaces", namespace), patch).held()
+        cluster.approve(request, *(["bob", "carol"] if is_machine else ["bob"]))
+        assert list_updates() == []
+        cluster.patch(user, path("namespaces", namespace), patch).passed()
+        waiting.until(list_updates, "the update was to be recorded")

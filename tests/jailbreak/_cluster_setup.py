@@ -57,6 +57,7 @@ class ClusterSetupManager:
         """The original self-protection policies. They are relaxed, because their checks on the
         webhook configuration would prevent removing an entry.
         """
+        self._original_history_entries: list[dict[str, Any]] = []
 
     def apply(self, setup: ClusterSetup) -> None:
         """Brings the cluster into the given setup. Raises HarnessError."""
@@ -106,6 +107,7 @@ class ClusterSetupManager:
         if webhooks and not self._original_policy_specs:
             self._relax_self_protection()
         self._set_disabled_webhooks(webhooks)
+        self._set_history_entries_for_writes(are_enabled=not webhooks)
         wait_for_admission_reload(self._cluster.api, mutating=True)
 
     def _expand_patterns(self, protections: frozenset[str]) -> frozenset[str]:
@@ -134,6 +136,7 @@ class ClusterSetupManager:
         for protection in sorted(set(self._originals) - {WEBHOOK}):
             self._enable(protection)
         self._set_disabled_webhooks(set())
+        self._set_history_entries_for_writes(are_enabled=True)
         for url, spec in self._original_policy_specs.items():
             _replace_spec(self._cluster.api, url, spec)
         self._original_policy_specs.clear()
@@ -204,6 +207,19 @@ class ClusterSetupManager:
             assert len(kept) < len(spec["validations"])
             _replace_spec(self._cluster.api, url, {**spec, "validations": kept})
         wait_for_admission_reload(self._cluster.api, mutating=True)
+
+    def _set_history_entries_for_writes(self, *, are_enabled: bool) -> None:
+        """These entries deny the same creations and updates as those that a control removes."""
+        if are_enabled and not self._original_history_entries:
+            return
+        url = path("validatingwebhookconfigurations", "countersign-history")
+        whole = self._original_history_entries or self._cluster.api.get(url)["webhooks"]
+        self._original_history_entries = [] if are_enabled else whole
+        removed = () if are_enabled else ("writes-", "people.", "relabels.")
+        kept = [entry for entry in whole if not entry["name"].startswith(removed)]
+        self._cluster.api.update(
+            url, lambda live: {**live, "webhooks": kept}, headers=_AS_OPERATOR
+        ).passed()
 
     def _set_disabled_webhooks(self, disabled: set[str]) -> None:
         """Recreates the original webhook configuration without these entries. An empty set restores

@@ -25,6 +25,7 @@ COLLECTOR = "system:serviceaccount:kube-system:namespace-controller"
 _GROUPS = {
     "applications": "argoproj.io",
     **dict.fromkeys(("controllerrevisions", "deployments", "replicasets"), "apps"),
+    "customresourcedefinitions": "apiextensions.k8s.io",
     "jobs": "batch",
     "kustomizations": "kustomize.toolkit.fluxcd.io",
     "roles": "rbac.authorization.k8s.io",

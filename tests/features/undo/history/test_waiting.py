@@ -12,6 +12,7 @@ from countersign.features.undo.history import copy_rule, waiting
 from countersign.features.undo.history.shares import SHARES, build_shares_config_map
 from countersign.features.undo.history.webhook_configuration import READY_PATH
 from countersign.kube.api import ApiError
+from tests.features.undo.history._always import create_crd, create_store
 from tests.features.undo.history._recorded import COLLECTOR, STORE, list_history_entries
 from tests.support.objects import KIRO
 from tests.support.world import build_api_path
@@ -165,6 +166,17 @@ def test_deletion_that_validate_records_does_not_wait(harness, other):
     harness.create("web", "deployments", spec={})
     assert wait(harness, other, "web", "deployments")["allowed"]
     assert other.api.calls == []
+
+
+def test_waiting_for_the_copy_of_a_crd_copies_none_of_its_objects(harness, other):
+    create_store(harness, "db")
+    deletion = ("DELETE", "customresourcedefinitions", create_crd(harness), None, COLLECTOR)
+    review = harness.render_review(*deletion, namespace="")
+    assert asyncio.run(post(other, READY_PATH, review)) == 503
+    assert list_history_entries(harness) == []
+    harness.send_review(*deletion, namespace="")
+    assert asyncio.run(post(other, READY_PATH, review))["allowed"]
+    assert len(list_history_entries(harness)) == 2
 
 
 def test_cascade_fails_until_its_copy_is_stored(harness, other):
