@@ -41,7 +41,7 @@ glassAhead: 5m
 history:
   # Whether to record the history. If false, only volumes and their PVCs can be restored.
   enabled: true
-  # Which of an agent's writes are denied while the webhook is down. Ignore: deletions that need a copy. Fail: all (docs/operations/outages.md).
+  # Which of an agent's writes are denied while the webhook is down. Ignore: deletions that need a copy, and new owners. Fail: all (docs/operations/outages.md).
   failurePolicy: Ignore
   # The history's size limit in etcd, in MiB. Records of exec can add a twentieth to it, and recordDeletions: Always a quarter.
   sizeMiB: 128

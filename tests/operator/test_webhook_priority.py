@@ -63,7 +63,7 @@ def test_webhooks_role_is_the_owner(api, reconcile, collection, name):
     assert (owner["name"], owner["uid"]) == (role["name"], role["uid"])
 
 
-def test_queues_hold_a_burst_of_one_agent_and_leave_room_for_others(api, reconcile):
+def test_queues_hold_a_burst_of_one_agent_and_do_not_block_others(api, reconcile):
     reconcile(0)
     limited = api.objects[f"{LEVELS}/countersign-deletions"]["spec"]["limited"]
     queuing = limited["limitResponse"]["queuing"]
