@@ -20,7 +20,7 @@ from countersign.api.protected_kinds import (
 )
 from countersign.api.types import Change, GroupResource, Target
 from countersign.decision.request import Operation, Request
-from countersign.kube.document import JsonObject, get_mapping, get_string, get_string_map
+from countersign.kube.document import JsonObject, get_list, get_mapping, get_string, get_string_map
 from countersign.kube.owner_references import list_owners
 from countersign.signatures.change_lines import format_change_lines
 
@@ -371,3 +371,27 @@ def _build_target(request: Request) -> Target:
         namespace="" if request.kind == NAMESPACES else request.namespace,
         uid=request.target_uid,
     )
+
+
+def parse_protected_change(request: Request) -> Deletion | NamespaceRelabel | None:
+    """Return the change if environments can protect against it, or else None.
+
+    These are the conditions of policies/webhooks/destructive_requests.py. Finalizers are left out,
+    since `InForce` does not say whether the operator has discovered the object's API group.
+    """
+    if request.operation is Operation.DELETE or _causes_outage(request):
+        deletion = parse_deletion(request)
+        return deletion if isinstance(deletion, Deletion) else None
+    if request.operation is Operation.UPDATE and request.kind == NAMESPACES:
+        change = classify_request(request)
+        return change if isinstance(change, NamespaceRelabel) else None
+    return None
+
+
+def _causes_outage(request: Request) -> bool:
+    if request.kind in SCALABLE_KINDS:
+        absent = 0 if request.subresource == "scale" else 1
+        replicas = get_mapping(request.old_object, "spec").get("replicas", absent)
+        return has_zero_replicas(request) and replicas > 0
+    addresses = get_list(request.old_object, "status", "loadBalancer", "ingress")
+    return is_load_balancer_removal(request) and bool(addresses)

@@ -5,7 +5,8 @@ from dataclasses import dataclass, field
 from enum import StrEnum
 from typing import Final
 
-from countersign.api.types import GroupResource
+from countersign.api.protected_kinds import NAMESPACES
+from countersign.api.types import GroupResource, Target
 from countersign.kube.document import JsonObject, get_alteration, get_name, get_string, get_uid
 
 # How the API server generates a name (k8s.io/apiserver pkg/storage/names/generate.go)
@@ -67,6 +68,12 @@ class Request:
         """
         subject = self.old_object if self.old_object is not None else self.object
         return self.name or get_name(subject)
+
+    @property
+    def target(self) -> Target:
+        """The object, without its UID. For a Namespace, the API server also sets `namespace`."""
+        namespace = "" if self.kind == NAMESPACES else self.namespace
+        return Target(self.group, self.version, self.resource, self.target_name, namespace)
 
     @property
     def has_generated_name(self) -> bool:

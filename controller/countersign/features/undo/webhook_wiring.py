@@ -17,11 +17,8 @@ from countersign.features.undo.history.entry_writer import (
     HistoryEntryWriter,
     create_changes_counter,
 )
-from countersign.features.undo.history.follow_up import FollowUpDenier
 from countersign.features.undo.history.recorder import HistoryRecorder
 from countersign.features.undo.history.shares import FullShares
-from countersign.features.undo.history.uninstallation_verdicts import VerdictStore
-from countersign.features.undo.history.uninstallations import UninstallationJudge
 from countersign.features.undo.history.waiting import CopyWaiter, WaitingEndpoint
 from countersign.features.undo.history.webhook_configuration import (
     ALWAYS_CLUSTER_PATH,
@@ -33,6 +30,9 @@ from countersign.features.undo.history.webhook_configuration import (
 from countersign.http.admission_review import decode_admission_review
 from countersign.http.review_route import create_admission_review_router
 from countersign.webhook.extension import WebhookContext, WebhookExtension
+from countersign.webhook.follow_up import FollowUpDenier
+from countersign.webhook.uninstallation_verdicts import VerdictStore
+from countersign.webhook.uninstallations import UninstallationJudge
 
 
 def add_undo_to_webhook(context: WebhookContext) -> WebhookExtension:

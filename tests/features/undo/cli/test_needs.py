@@ -8,8 +8,8 @@ from datetime import timedelta
 
 import pytest
 
+from countersign.api.helm_storage import UNPARSED, Reference, parse_manifest
 from countersign.features.undo.cli.verify import needs
-from countersign.features.undo.history.helm_storage import UNPARSED, Reference, parse_manifest
 from countersign.kube.document import get_owner_uids, get_uid
 from tests.features.undo.cli._deletions import PRUNE, create, delete, list_names
 from tests.features.undo.cli._history import (

@@ -2,8 +2,8 @@
 
 import pytest
 
+from countersign.api.ephemeral import is_ephemeral_object
 from countersign.features.undo.history.entry import ObjectLocation
-from countersign.features.undo.history.kinds import is_ephemeral_object
 
 CONTROLLED = {"ownerReferences": [{"kind": "Pod", "controller": True}]}
 

@@ -8,11 +8,11 @@ import yaml
 
 from countersign.api.helm import build_release_annotations
 from countersign.api.names import ANNOTATION_WITHDRAWN
-from countersign.features.undo.history import uninstallations
 from countersign.kube.api import ApiError
 from countersign.presentation.batches import describe_batch
 from countersign.presentation.facts import list_key_facts_for_reviewer
 from countersign.presentation.request_view import parse_change_request_view
+from countersign.webhook import uninstallations
 from tests.features.undo.cli._history import build_helm_revision
 from tests.features.undo.history._recorded import STORE, HistoryHarness
 from tests.operator._rounds import reconcile_requests

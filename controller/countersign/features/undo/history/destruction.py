@@ -7,6 +7,7 @@ from collections.abc import Sequence
 from typing import Final
 
 from countersign.agent_rules.rule import build_cel_variables_for_request
+from countersign.api.ephemeral import is_ephemeral_object
 from countersign.api.protected_kinds import NAMESPACES, SECRETS
 from countersign.api.types import ProtectedEnvironment
 from countersign.decision.request import Operation, Request
@@ -18,7 +19,6 @@ from countersign.features.undo.history.fields import (
     compute_digest,
     diff_fields,
 )
-from countersign.features.undo.history.kinds import is_ephemeral_object
 from countersign.kube.document import JsonObject, get_string
 from countersign.policies.data_deletion import GAINS_OWNER_BY_AGENT
 

@@ -6,6 +6,7 @@ from datetime import datetime, timedelta
 from typing import Final, NamedTuple
 
 from countersign.agent_rules.deployer_suspensions import build_sync_suspension_history_name
+from countersign.api.ephemeral import is_ephemeral_object, is_recorded_kind
 from countersign.api.history import build_history_name_for_creation
 from countersign.api.names import LABEL_HISTORY
 from countersign.api.protected_kinds import SECRETS
@@ -16,11 +17,7 @@ from countersign.features.undo.history.bodies import build_history_entry_body, p
 from countersign.features.undo.history.destruction import find_environments, locate_object
 from countersign.features.undo.history.entry import ALWAYS, NAME_TOO_LONG, HistoryEntry
 from countersign.features.undo.history.fields import WEBHOOK_DIFF_BYTES, TooManyChangesError
-from countersign.features.undo.history.kinds import (
-    is_ephemeral_object,
-    is_recorded_kind,
-    must_store_history_in_secret,
-)
+from countersign.features.undo.history.kinds import must_store_history_in_secret
 from countersign.features.undo.history.object_limits import MAX_UID_LENGTH
 from countersign.features.undo.history.storage import HELM_LABELS, generate_entry_name
 from countersign.features.undo.history.validation import MALFORMED_DATA_ERRORS

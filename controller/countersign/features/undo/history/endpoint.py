@@ -23,11 +23,9 @@ from countersign.features.undo.history.copy_rule import (
     CopyRule,
     deny_without_copy,
 )
-from countersign.features.undo.history.follow_up import FollowUpDenier
 from countersign.features.undo.history.object_limits import find_exceeded_limit
 from countersign.features.undo.history.recorder import HistoryRecorder
 from countersign.features.undo.history.routing import is_sent_to_rules, is_sent_to_validate
-from countersign.features.undo.history.uninstallations import UninstallationJudge
 from countersign.features.undo.history.webhook_configuration import (
     PATH,
     UNRECORDED_POD_SUBRESOURCES,
@@ -39,7 +37,9 @@ from countersign.kube.errors import CannotDecideError, CountersignError
 from countersign.webhook.admission import Admission
 from countersign.webhook.denials import answer_after_error
 from countersign.webhook.extension import WebhookContext
+from countersign.webhook.follow_up import FollowUpDenier
 from countersign.webhook.routes import DECISION_SECONDS
+from countersign.webhook.uninstallations import UninstallationJudge
 
 _log: Final = logging.getLogger(__name__)
 

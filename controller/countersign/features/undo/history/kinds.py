@@ -1,39 +1,20 @@
 """Classifies kinds for the history.
 
-It says which kinds are not recorded, which have their body stored in a Secret, and which `undo`
-does not restore.
+It says which kinds have their body stored in a Secret, and which `undo` does not restore.
 """
 
 import re
 from collections.abc import Mapping
 from typing import Final
 
-from countersign.api.history import UNSEEN_GROUPS
 from countersign.features.undo.history.entry import ObjectLocation
-from countersign.kube.document import JsonObject, get_list, get_string, get_string_map
+from countersign.kube.document import JsonObject, get_string
 
 CLAIMS: Final = "persistentvolumeclaims"
 DEFINITIONS: Final = "customresourcedefinitions.apiextensions.k8s.io"
 DATA_HOLDING_KINDS: Final = ("namespaces", CLAIMS, "persistentvolumes", DEFINITIONS)
 """The kinds whose deletion also deletes data that the history does not record."""
 
-
-RECORDED_CORE_RESOURCES: Final = (
-    "configmaps",
-    "endpoints",
-    "limitranges",
-    "namespaces",
-    "nodes",
-    CLAIMS,
-    "persistentvolumes",
-    "pods",
-    "podtemplates",
-    "replicationcontrollers",
-    "resourcequotas",
-    "secrets",
-    "serviceaccounts",
-    "services",
-)
 
 _UNSEALED_GROUPS: Final = (
     "",
@@ -43,23 +24,12 @@ _UNSEALED_GROUPS: Final = (
     "policy",
     *(f"{name}.k8s.io" for name in ("discovery", "networking", "scheduling", "storage")),
 )
-RECREATED_BY_CONTROLLERS: Final = (
-    "pods",
-    "replicasets.apps",
-    "controllerrevisions.apps",
-    "endpointslices.discovery.k8s.io",
-    "jobs.batch",
-)
 COPIED_IN_KUBE_SYSTEM: Final = (
     "rolebindings.rbac.authorization.k8s.io",
     "roles.rbac.authorization.k8s.io",
     "services",
 )
 """The only kinds always recorded in `kube-system`, where charts like cert-manager's put them."""
-PUBLISHED_CONFIG_MAPS: Final = ("kube-root-ca.crt", "openshift-service-ca.crt")
-"""The ConfigMaps that the cluster creates in every namespace."""
-_POD_OWNED_KINDS: Final = (CLAIMS, "resourceclaims.resource.k8s.io", "ciliumendpoints.cilium.io")
-
 RUN_ONCE: Final[Mapping[str, str]] = {
     "pods": "Pods without a controller",
     "workflows.argoproj.io": "Argo Workflows",
@@ -95,33 +65,6 @@ def must_store_history_in_secret(place: ObjectLocation) -> bool:
     This also applies to custom resources, since they may contain passwords too.
     """
     return place.qualified_resource == "secrets" or place.group not in _UNSEALED_GROUPS
-
-
-def is_recorded_kind(place: ObjectLocation) -> bool:
-    if place.group:
-        return place.group not in UNSEEN_GROUPS
-    return place.resource in RECORDED_CORE_RESOURCES
-
-
-def is_ephemeral_object(place: ObjectLocation, document: JsonObject) -> bool:
-    """Whether the cluster recreates the object by itself, or nobody would want it restored.
-
-    It goes by owners and labels, which the object's creator chooses.
-    """
-    owners = get_list(document, "metadata", "ownerReferences")
-    if not is_recorded_kind(place):
-        return True
-    if place.qualified_resource == "endpoints":
-        return "endpoints.kubernetes.io/managed-by" in get_string_map(
-            document, "metadata", "labels"
-        )
-    if place.qualified_resource == "configmaps" and place.name in PUBLISHED_CONFIG_MAPS:
-        return True
-    if place.qualified_resource in RECREATED_BY_CONTROLLERS:
-        return any(owner.get("controller") for owner in owners)
-    return place.qualified_resource in _POD_OWNED_KINDS and any(
-        get_string(owner, "kind") == "Pod" for owner in owners
-    )
 
 
 def get_token_account_uid(place: ObjectLocation, document: JsonObject) -> str:

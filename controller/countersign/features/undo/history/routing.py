@@ -17,21 +17,15 @@ from typing import Final
 from countersign.agent_rules.deployer_suspensions import build_sync_suspension_history_name
 from countersign.agent_rules.table import RULES
 from countersign.api.pod_kinds import POD_CREATING_KINDS
-from countersign.api.protected_kinds import KINDS, NAMESPACES, SCALABLE_KINDS
+from countersign.api.protected_kinds import KINDS
 from countersign.api.types import Mode, Profile
 from countersign.decision.classify import (
-    Deletion,
-    NamespaceRelabel,
-    classify_request,
-    has_zero_replicas,
-    is_load_balancer_removal,
-    parse_deletion,
+    parse_protected_change,
 )
 from countersign.decision.decide import find_environments_requiring_approval
 from countersign.decision.identify import Actor, Agent
-from countersign.decision.request import Operation, Request
+from countersign.decision.request import Request
 from countersign.decision.snapshot import Snapshot
-from countersign.kube.document import get_list, get_mapping
 from countersign.kube.errors import CannotDecideError
 
 # The API server selects a request for these rules by the request alone. The others also depend on
@@ -76,27 +70,3 @@ def _is_in_force(who: Actor, snapshot: Snapshot) -> bool:
     if not isinstance(who, Agent):
         return True
     return any(snapshot.identities[name].in_force for name in who.identities)
-
-
-def parse_protected_change(request: Request) -> Deletion | NamespaceRelabel | None:
-    """Return the change if environments can protect against it, or else None.
-
-    These are the conditions of policies/webhooks/destructive_requests.py. Finalizers are left out,
-    since `InForce` does not say whether the operator has discovered the object's API group.
-    """
-    if request.operation is Operation.DELETE or _causes_outage(request):
-        deletion = parse_deletion(request)
-        return deletion if isinstance(deletion, Deletion) else None
-    if request.operation is Operation.UPDATE and request.kind == NAMESPACES:
-        change = classify_request(request)
-        return change if isinstance(change, NamespaceRelabel) else None
-    return None
-
-
-def _causes_outage(request: Request) -> bool:
-    if request.kind in SCALABLE_KINDS:
-        absent = 0 if request.subresource == "scale" else 1
-        replicas = get_mapping(request.old_object, "spec").get("replicas", absent)
-        return has_zero_replicas(request) and replicas > 0
-    addresses = get_list(request.old_object, "status", "loadBalancer", "ingress")
-    return is_load_balancer_removal(request) and bool(addresses)

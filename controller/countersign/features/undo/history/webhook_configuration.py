@@ -18,6 +18,7 @@ from typing import Final
 from countersign.api import protection_levels
 from countersign.api.built_in_groups import BUILT_IN_GROUPS
 from countersign.api.deletion_triggers import ARGO_CD_TRACKING_ID
+from countersign.api.ephemeral import RECORDED_CORE_RESOURCES, RECREATED_BY_CONTROLLERS
 from countersign.api.helm import RELEASE_NAME_ANNOTATION
 from countersign.api.history import NAME, UNSEEN_GROUPS, get_history_namespace
 from countersign.api.names import (
@@ -35,12 +36,7 @@ from countersign.api.types import Mode, ProtectedEnvironment, ProtectFrom
 from countersign.decision.snapshot import EnvironmentIndex, Snapshot
 from countersign.features.undo.history.always_scope import RecordedNamespaces
 from countersign.features.undo.history.entry import HEADER_KEY
-from countersign.features.undo.history.kinds import (
-    COPIED_IN_KUBE_SYSTEM,
-    RECORDED_CORE_RESOURCES,
-    RECREATED_BY_CONTROLLERS,
-    is_custom_resource_group,
-)
+from countersign.features.undo.history.kinds import COPIED_IN_KUBE_SYSTEM, is_custom_resource_group
 from countersign.kube.cel import (
     TRUE,
     join_with_and,

@@ -10,6 +10,7 @@ from datetime import datetime, timedelta
 from functools import partial
 from typing import Final
 
+from countersign.api.ephemeral import is_ephemeral_object
 from countersign.api.protected_kinds import NAMESPACES
 from countersign.api.status import build_retention_status_fields, read_retention_from_status
 from countersign.api.types import ChangeRequest, Target
@@ -21,7 +22,7 @@ from countersign.features.undo.history.inventory import (
     build_inventory_item,
     find_objects_missing_from_history,
 )
-from countersign.features.undo.history.kinds import CLAIMS, is_ephemeral_object
+from countersign.features.undo.history.kinds import CLAIMS
 from countersign.features.undo.volumes.record import DeletionRecord
 from countersign.features.undo.volumes.store import RetentionStore, run_in_batches
 from countersign.kube.api import Api, Clock

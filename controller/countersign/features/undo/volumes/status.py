@@ -13,6 +13,7 @@ from countersign.api.data_owners import (
     describe_data_deleted_with_object,
 )
 from countersign.api.deployers import APPLICATIONS
+from countersign.api.ephemeral import is_recorded_kind
 from countersign.api.finalizers import (
     describe_finalizers,
     is_unknown_custom_kind,
@@ -33,11 +34,7 @@ from countersign.cache.views import LiveReader
 from countersign.decision.snapshot import Snapshot
 from countersign.decision.undo_window import UNRETAINABLE_KINDS, has_cascading_deletions
 from countersign.features.undo.history.entry import ObjectLocation
-from countersign.features.undo.history.kinds import (
-    RUN_ONCE,
-    is_recorded_kind,
-    would_creation_start_backup_or_job,
-)
+from countersign.features.undo.history.kinds import RUN_ONCE, would_creation_start_backup_or_job
 from countersign.kube.api import METADATA_ONLY, Api, ApiError
 from countersign.kube.document import JsonObject, get_list, get_mapping, get_name, get_uid
 from countersign.kube.errors import ForbiddenKindError

@@ -8,12 +8,12 @@ from collections.abc import Iterable
 from datetime import datetime
 from functools import cache, partial
 
+from countersign.api.helm_storage import parse_revision_name
 from countersign.cli.cluster.kubectl import KubectlClient, KubectlError
 from countersign.features.undo.cli.read.history import History
 from countersign.features.undo.cli.read.history_reader import HistoryReader
 from countersign.features.undo.cli.read.live import list_all_pages
 from countersign.features.undo.history.entry import HistoryEntry
-from countersign.features.undo.history.helm_storage import parse_revision_name
 from countersign.kube.document import get_string
 from countersign.kube.times import parse_optional_time
 

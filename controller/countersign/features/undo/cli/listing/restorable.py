@@ -20,6 +20,7 @@ from functools import partial
 from itertools import chain
 from typing import Final
 
+from countersign.api.helm_storage import parse_revision_name
 from countersign.cli.cluster.kubectl import KubectlClient, run_concurrently
 from countersign.cli.console.terminal import Terminal
 from countersign.features.undo.cli.context import Context, UndoOptions
@@ -69,7 +70,6 @@ from countersign.features.undo.cli.select.names import (
 )
 from countersign.features.undo.history.cascades import LONGEST_PRUNE
 from countersign.features.undo.history.entry import DELETE, HistoryEntry, ObjectLocation
-from countersign.features.undo.history.helm_storage import parse_revision_name
 from countersign.features.undo.history.kinds import CLAIMS, DEFINITIONS
 from countersign.kube.document import JsonObject
 from countersign.kube.times import render_time

@@ -12,7 +12,7 @@ step. A plan comes about in four parts:
 2. Each object gets its action as it joins. `objects.py` chooses it: `rewind.py` reverts the changes
    in memory, and `compare.py` compares the result with the live object. `unrestored.py` sets aside
    any other copies of the same object name. `volumes.py` has the rules for PVCs, and `helm.py`
-   those for Helm's revisions, which `history/helm_storage.py` parses.
+   those for Helm's revisions, which `api/helm_storage.py` parses.
 3. `relink.py`, `autoscalers.py`, `default_classes.py`, `unreadable.py` and `finalizers.py` correct
    the steps for the whole plan. `losses.py` has the rule for objects that stand for data, and
    `controllers.py` notes what a controller would recreate or overwrite. `namespaces.py` adds the

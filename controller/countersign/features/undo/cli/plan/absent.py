@@ -12,6 +12,12 @@ from contextlib import suppress
 from types import MappingProxyType
 from typing import NamedTuple
 
+from countersign.api.helm_storage import (
+    UNPARSED,
+    ReleaseTooLargeError,
+    list_manifest,
+    parse_revision_name,
+)
 from countersign.cli.cluster.kubectl import KubectlClient, KubectlError
 from countersign.features.undo.cli.plan.needs import (
     Need,
@@ -28,12 +34,6 @@ from countersign.features.undo.cli.read.kinds import ServedKinds
 from countersign.features.undo.cli.read.live import list_all_pages, try_reading_live_objects
 from countersign.features.undo.cli.read.presence import Unreadable, is_deleted
 from countersign.features.undo.history.entry import ObjectLocation
-from countersign.features.undo.history.helm_storage import (
-    UNPARSED,
-    ReleaseTooLargeError,
-    list_manifest,
-    parse_revision_name,
-)
 from countersign.features.undo.history.validation import is_valid_place
 from countersign.kube.document import JsonObject, get_name, get_string, is_terminating
 

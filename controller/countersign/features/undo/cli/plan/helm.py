@@ -1,6 +1,6 @@
 """Keeps the revisions of Helm's releases consistent with the objects that `undo` restores.
 
-Helm stores each *revision* of a release in a Secret or ConfigMap (history/helm_storage.py). Revision 1 is
+Helm stores each *revision* of a release in a Secret or ConfigMap (api/helm_storage.py). Revision 1 is
 the installation, and each upgrade creates the next. To revert an upgrade, `undo` also deletes its
 revision and the objects that it added, even without `--created`.
 
@@ -9,22 +9,28 @@ An agent can name and annotate objects as Helm does. So the name of a revision a
 revision never makes `undo` delete a kind that may hold data.
 """
 
+import base64
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from datetime import datetime
 from typing import Final, NamedTuple
 
-from countersign.features.undo.cli.plan.notes import NoteReason, StepNote
-from countersign.features.undo.cli.plan.step import UndoAction, UndoStep
-from countersign.features.undo.cli.read.presence import Unreadable
-from countersign.features.undo.history.entry import CREATE, UPDATE, HistoryEntry, ObjectLocation
-from countersign.features.undo.history.evidence import RecordedChange
-from countersign.features.undo.history.helm_storage import (
+from countersign.api.helm_storage import (
     ReleaseTooLargeError,
-    encode_release,
     holds_revision,
     parse_revision_name,
     unpack_release,
 )
+from countersign.features.undo.cli.plan.notes import NoteReason, StepNote
+from countersign.features.undo.cli.plan.step import UndoAction, UndoStep
+from countersign.features.undo.cli.read.presence import Unreadable
+from countersign.features.undo.history.entry import (
+    CREATE,
+    UPDATE,
+    HistoryEntry,
+    ObjectLocation,
+    compress_body,
+)
+from countersign.features.undo.history.evidence import RecordedChange
 from countersign.features.undo.history.kinds import is_custom_resource_group
 from countersign.kube.document import (
     JsonObject,
@@ -79,9 +85,17 @@ def _set_status(deletion: RecordedChange, status: str) -> RecordedChange:
         return deletion
     info = {**get_mapping(release, "info"), "status": status, "description": "Restored by undo"}
     info.pop("deleted", None)
-    document["data"]["release"] = encode_release(place, {**release, "info": info})
+    document["data"]["release"] = _encode_release(place, {**release, "info": info})
     document["metadata"]["labels"]["status"] = status
     return deletion._replace(body={"object": document})
+
+
+def _encode_release(place: ObjectLocation, release: JsonObject) -> str:
+    """Returns the value of `data.release` for the object at this place."""
+    encoded = base64.b64encode(compress_body(release))
+    if place.resource == "secrets":
+        encoded = base64.b64encode(encoded)
+    return encoded.decode()
 
 
 def identify_release(step: UndoStep) -> UndoStep:

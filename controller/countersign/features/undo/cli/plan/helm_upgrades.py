@@ -10,6 +10,7 @@ from collections.abc import Mapping, Sequence
 from datetime import timedelta
 from typing import Final
 
+from countersign.api.helm_storage import parse_revision_name
 from countersign.features.undo.cli.context import Context
 from countersign.features.undo.cli.plan.draft import Draft, plan_steps
 from countersign.features.undo.cli.plan.helm import HelmUpgrade, find_helm_upgrades
@@ -17,7 +18,6 @@ from countersign.features.undo.cli.plan.step import UndoStep
 from countersign.features.undo.cli.read.history import History, HistoryScope, build_scope
 from countersign.features.undo.cli.select.selection import SelectionKind
 from countersign.features.undo.history.entry import HistoryEntry
-from countersign.features.undo.history.helm_storage import parse_revision_name
 
 _LONGEST_UPGRADE: Final = timedelta(days=1)
 """How long before the first selected change the start of an upgrade is looked for."""

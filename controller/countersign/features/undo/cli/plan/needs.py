@@ -10,23 +10,19 @@ from contextlib import suppress
 from enum import Enum, auto
 from typing import Final, NamedTuple, Protocol
 
-from countersign.api.names import RBAC
-from countersign.features.undo.cli.plan.step import JoinReason, UndoAction, UndoStep
-from countersign.features.undo.cli.read.claims import get_pod_spec
-from countersign.features.undo.history.entry import ObjectLocation
-from countersign.features.undo.history.helm_storage import (
+from countersign.api.ephemeral import PUBLISHED_CONFIG_MAPS, RECREATED_BY_CONTROLLERS
+from countersign.api.helm_storage import (
     UNPARSED,
     Reference,
     ReleaseTooLargeError,
     list_manifest,
     parse_revision_name,
 )
-from countersign.features.undo.history.kinds import (
-    CLAIMS,
-    PUBLISHED_CONFIG_MAPS,
-    RECREATED_BY_CONTROLLERS,
-    would_creation_start_backup_or_job,
-)
+from countersign.api.names import RBAC
+from countersign.features.undo.cli.plan.step import JoinReason, UndoAction, UndoStep
+from countersign.features.undo.cli.read.claims import get_pod_spec
+from countersign.features.undo.history.entry import ObjectLocation
+from countersign.features.undo.history.kinds import CLAIMS, would_creation_start_backup_or_job
 from countersign.features.undo.history.validation import is_valid_place
 from countersign.kube.document import JsonObject, get_list, get_mapping, get_name, get_string
 

@@ -12,6 +12,8 @@ the Helm value `exemptFinalizers`.
 from collections.abc import Iterable, Sequence
 from typing import Final
 
+from countersign.api.ephemeral import RECREATED_BY_CONTROLLERS
+from countersign.api.helm_storage import parse_revision_name
 from countersign.features.undo.cli.plan.compare import (
     RESTARTED_AT,
     compare_with_recreated,
@@ -43,10 +45,8 @@ from countersign.features.undo.history.evidence import (
     select_changes_persisted_by_api_server,
 )
 from countersign.features.undo.history.fields import diff_fields, strip_metadata_and_status
-from countersign.features.undo.history.helm_storage import parse_revision_name
 from countersign.features.undo.history.kinds import (
     DATA_HOLDING_KINDS,
-    RECREATED_BY_CONTROLLERS,
     would_creation_start_backup_or_job,
 )
 from countersign.features.undo.history.manifests import (

@@ -10,6 +10,7 @@ from collections.abc import Iterable, Sequence
 from datetime import datetime
 from typing import Final
 
+from countersign.api.ephemeral import RECREATED_BY_CONTROLLERS
 from countersign.cli.cluster.kubectl import KubectlClient
 from countersign.features.undo.cli.read.history import (
     CLUSTER_SCOPE,
@@ -23,7 +24,7 @@ from countersign.features.undo.cli.read.presence import is_alive
 from countersign.features.undo.history.cascades import LONGEST_PRUNE, Cascades, is_collected_with
 from countersign.features.undo.history.entry import HistoryEntry
 from countersign.features.undo.history.evidence import RecordedChange
-from countersign.features.undo.history.kinds import DEFINITIONS, RECREATED_BY_CONTROLLERS
+from countersign.features.undo.history.kinds import DEFINITIONS
 from countersign.features.undo.history.manifests import drop_status_conditions_set_since
 from countersign.kube.document import get_mapping, get_string, get_uid
 from countersign.kube.owner_references import list_owners

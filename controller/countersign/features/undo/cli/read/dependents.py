@@ -3,11 +3,12 @@
 from collections.abc import Collection, Sequence
 from functools import cache, partial
 
+from countersign.api.ephemeral import is_ephemeral_object
 from countersign.cli.cluster.kubectl import KubectlClient, KubectlError, run_concurrently
 from countersign.features.undo.cli.read.kinds import ServedKinds
 from countersign.features.undo.cli.read.live import get_existing_objects, list_all_pages
 from countersign.features.undo.history.entry import ObjectLocation
-from countersign.features.undo.history.kinds import CLAIMS, is_ephemeral_object
+from countersign.features.undo.history.kinds import CLAIMS
 from countersign.kube.document import (
     JsonObject,
     get_name,

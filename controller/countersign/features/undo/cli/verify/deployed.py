@@ -12,6 +12,8 @@ from datetime import datetime
 from typing import Final
 
 from countersign.api.data_owners import GITOPS_KINDS, deletes_data_with_object
+from countersign.api.ephemeral import RECREATED_BY_CONTROLLERS
+from countersign.api.helm_storage import parse_revision_name
 from countersign.api.types import GroupResource
 from countersign.cli.console.printed_commands import format_command
 from countersign.features.undo.cli.context import Context
@@ -34,12 +36,7 @@ from countersign.features.undo.cli.read.recorded_kinds import RecordedKinds
 from countersign.features.undo.cli.verify.verdict import FindingReason, UndoFinding
 from countersign.features.undo.history.cascades import LONGEST_PRUNE
 from countersign.features.undo.history.entry import DELETE, HistoryEntry, ObjectLocation
-from countersign.features.undo.history.helm_storage import parse_revision_name
-from countersign.features.undo.history.kinds import (
-    CLAIMS,
-    RECREATED_BY_CONTROLLERS,
-    would_creation_start_backup_or_job,
-)
+from countersign.features.undo.history.kinds import CLAIMS, would_creation_start_backup_or_job
 from countersign.features.undo.history.validation import is_valid_place
 from countersign.kube.document import JsonObject, get_list, get_mapping, get_string
 from countersign.kube.times import parse_optional_time, render_time

@@ -11,6 +11,7 @@ from collections.abc import Iterator, Sequence
 from itertools import product
 from typing import Final
 
+from countersign.api.helm_storage import LIMITS
 from countersign.cli.cluster.kubectl import KubectlError
 from countersign.cli.console.printed_commands import format_command
 from countersign.features.undo.cli.context import Context
@@ -25,7 +26,6 @@ from countersign.features.undo.cli.read.kinds import ServedKinds
 from countersign.features.undo.cli.read.live import list_all_pages
 from countersign.features.undo.cli.verify.verdict import FindingReason, UndoFinding
 from countersign.features.undo.history.entry import ObjectLocation
-from countersign.features.undo.history.helm_storage import LIMITS
 from countersign.features.undo.history.kinds import CLAIMS, DEFINITIONS
 from countersign.kube.document import get_name, is_terminating
 from countersign.kube.words import format_truncated_list

@@ -19,6 +19,13 @@ from typing import Final
 
 from countersign.api.built_in_groups import BUILT_IN_GROUPS
 from countersign.api.helm import Uninstallation, build_release_annotations, get_release_namespace
+from countersign.api.helm_storage import (
+    Reference,
+    ReleaseTooLargeError,
+    SizeLimits,
+    UninstallPlan,
+    read_uninstall_plan,
+)
 from countersign.api.names import ANNOTATION_UNINSTALLATION, API_ROOT
 from countersign.api.protected_kinds import KINDS, get_affected_namespace
 from countersign.api.types import GroupResource, Target
@@ -31,20 +38,6 @@ from countersign.decision.response import AdmissionAnswer, Reason
 from countersign.decision.snapshot import Snapshot
 from countersign.decision.stop import find_open_uninstallation
 from countersign.decision.verdict import DenyVerdict
-from countersign.features.undo.history.destruction import locate_object
-from countersign.features.undo.history.follow_up import FollowUpDenier, build_context
-from countersign.features.undo.history.helm_storage import (
-    Reference,
-    ReleaseTooLargeError,
-    SizeLimits,
-    UninstallPlan,
-    read_uninstall_plan,
-)
-from countersign.features.undo.history.uninstallation_verdicts import (
-    LIFETIME,
-    UninstallationVerdict,
-    VerdictStore,
-)
 from countersign.kube.api import ApiError, NotFoundError
 from countersign.kube.document import JsonObject, get_string
 from countersign.kube.errors import CountersignError, ForbiddenKindError
@@ -55,6 +48,12 @@ from countersign.webhook.annotations import annotate_answer
 from countersign.webhook.denials import annotate_if_possible
 from countersign.webhook.evaluate import ProtectedRequest
 from countersign.webhook.extension import WebhookContext
+from countersign.webhook.follow_up import FollowUpDenier, build_context
+from countersign.webhook.uninstallation_verdicts import (
+    LIFETIME,
+    UninstallationVerdict,
+    VerdictStore,
+)
 
 _log: Final = logging.getLogger(__name__)
 
@@ -138,14 +137,14 @@ class UninstallationJudge:
         return any(each.release == release and not each.denial for each in verdicts)
 
     async def _read_plan(self, request: Request) -> UninstallPlan:
-        place = locate_object(request)
+        place = request.target
         try:
             async with self._one_record_at_a_time:
                 return await asyncio.to_thread(
                     read_uninstall_plan, place, request.old_object or {}, _RECORD_LIMITS
                 )
         except ReleaseTooLargeError:
-            _log.warning("%s is too large to check its uninstallation as a whole", place.key)
+            _log.warning("%s is too large to check its uninstallation as a whole", place.name)
             return UninstallPlan()
 
     async def _find_verdict(self, request: Request) -> UninstallationVerdict | None:

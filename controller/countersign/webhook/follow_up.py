@@ -14,12 +14,14 @@ from collections.abc import Mapping
 from contextlib import suppress
 from dataclasses import replace
 from datetime import datetime
-from typing import Final
+from typing import Final, Protocol
 
 from countersign.agent_rules.table import UNRECORDED_SECRET_RULE
+from countersign.api.ephemeral import is_ephemeral_object
 from countersign.api.names import ANNOTATION_MEANWHILE, API_VERSION
 from countersign.api.protected_kinds import NAMESPACES
 from countersign.api.types import Target
+from countersign.cache.targets import build_target_path
 from countersign.decision import denial, helm
 from countersign.decision.advice import build_pruning_warnings
 from countersign.decision.classify import (
@@ -28,6 +30,7 @@ from countersign.decision.classify import (
     ProtectedChange,
     is_scale_to_zero,
     parse_deletion,
+    parse_protected_change,
 )
 from countersign.decision.follow_up import (
     FollowUpBlock,
@@ -42,11 +45,6 @@ from countersign.decision.response import AdmissionAnswer
 from countersign.decision.snapshot import Snapshot
 from countersign.decision.stop import find_stop, is_freed_by_approval
 from countersign.decision.verdict import DenyVerdict
-from countersign.features.undo.history.creations import CreationLookup
-from countersign.features.undo.history.destruction import locate_object
-from countersign.features.undo.history.entry import ObjectLocation
-from countersign.features.undo.history.kinds import is_ephemeral_object
-from countersign.features.undo.history.routing import parse_protected_change
 from countersign.kube.api import METADATA_ONLY, Api, ApiError, ConflictError, NotFoundError
 from countersign.kube.document import get_list, get_namespace, get_string, is_metadata_only
 from countersign.kube.errors import CountersignError
@@ -65,13 +63,18 @@ _ANNOTATE_TIMEOUT: Final = 0.5
 _MAX_LISTED_ATTEMPTS: Final = 30
 
 
+class Creations(Protocol):
+    async def is_requester_creator(self, request: Request) -> bool: ...
+    async def has_created(self, username: str, uid: str) -> bool: ...
+
+
 class FollowUpDenier:
     def __init__(
         self,
         api: Api,
         dependencies: WebhookDependencies,
         decider: ChangeDecider,
-        creations: CreationLookup,
+        creations: Creations,
         *,
         history_omits_secrets: bool,
     ) -> None:
@@ -143,7 +146,7 @@ class FollowUpDenier:
         self, request: Request, verb: str, agent: Agent, snapshot: Snapshot, now: datetime
     ) -> FollowUpBlock | None:
         """Return the restriction on destroying what others created, if it applies to the request."""
-        place = locate_object(request)
+        place = request.target
         if not _may_be_workaround(request, place, verb):
             return None
         if self._history_omits_secrets and UNRECORDED_SECRET_RULE.matches_request(request):
@@ -161,7 +164,7 @@ class FollowUpDenier:
     async def _find_block(
         self,
         request: Request,
-        place: ObjectLocation,
+        place: Target,
         verb: str,
         blocks_by_namespace: Mapping[str, FollowUpBlock],
     ) -> FollowUpBlock | None:
@@ -176,7 +179,7 @@ class FollowUpDenier:
                     )
                 return await self._find_block_on_namespaced_deletion(request, blocks_by_namespace)
         except (CountersignError, TimeoutError) as error:
-            _log.warning("reading whose %a is failed: %s", place.key, error)
+            _log.warning("reading whose %a is failed: %s", place.name, error)
             # If the object cannot be read, assume that the agent did not create it. A request on a
             # node stays allowed, since the node may be unrelated to the restricted namespace.
             return blocks_by_namespace.get(request.namespace)
@@ -184,7 +187,7 @@ class FollowUpDenier:
     async def _find_block_on_pod_eviction(
         self,
         request: Request,
-        place: ObjectLocation,
+        place: Target,
         blocks_by_namespace: Mapping[str, FollowUpBlock],
     ) -> FollowUpBlock | None:
         """Return the restriction that applies to the eviction of a pod, or None.
@@ -193,7 +196,7 @@ class FollowUpDenier:
         after its cordon was denied.
         """
         try:
-            pod = await self._api.get(place.api_path)
+            pod = await self._api.get(build_target_path(place))
         except NotFoundError:
             return None
         return await self._find_block_on_namespaced_deletion(
@@ -293,7 +296,7 @@ class FollowUpDenier:
                         return
 
 
-def _may_be_workaround(request: Request, place: ObjectLocation, verb: str) -> bool:
+def _may_be_workaround(request: Request, place: Target, verb: str) -> bool:
     """Whether the request cordons a node, or destroys something in a namespace that stays gone.
 
     `verb` is "" for a request that destroys nothing.
@@ -308,20 +311,13 @@ def _may_be_workaround(request: Request, place: ObjectLocation, verb: str) -> bo
 
 def build_context(request: Request, snapshot: Snapshot) -> denial.DenialContext:
     who = snapshot.identify(request.user)
-    return denial.DenialContext(
-        who, request.operation, _name_target(request), snapshot.cluster.name
-    )
-
-
-def _name_target(request: Request) -> Target:
-    place = locate_object(request)
-    return Target(place.group, place.version, place.resource, place.name, place.namespace)
+    return denial.DenialContext(who, request.operation, request.target, snapshot.cluster.name)
 
 
 def _deny_workaround(request: Request, block: FollowUpBlock, verb: str) -> AdmissionAnswer:
     change = parse_deletion(request) if verb == "delete" else None
     warnings = build_pruning_warnings(change) if isinstance(change, Deletion) else ()
-    return denial.deny_workaround_after_denial(block, verb, _name_target(request), warnings)
+    return denial.deny_workaround_after_denial(block, verb, request.target, warnings)
 
 
 def _describe_attempt(request: Request, verb: str) -> str:

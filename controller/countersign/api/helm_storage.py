@@ -14,7 +14,7 @@ from itertools import count
 from typing import Final, NamedTuple
 
 from countersign.api.helm import KEEP_ANNOTATION, RevisionName, parse_record_name
-from countersign.features.undo.history.entry import ObjectLocation, compress_body
+from countersign.api.named_object import NamedObject, qualify_resource
 from countersign.kube.document import JsonObject, get_list, get_mapping, get_string, parse_json
 
 _SECRET_TYPE: Final = "helm.sh/release.v1"  # noqa: S105  # the type of a Secret, not a password
@@ -61,12 +61,12 @@ class UninstallPlan(NamedTuple):
     """The names of its pre-delete and post-delete hooks, with "" for a generated name."""
 
 
-def parse_revision_name(place: ObjectLocation) -> RevisionName:
-    return parse_record_name(place.qualified_resource, place.namespace, place.name)
+def parse_revision_name(place: NamedObject) -> RevisionName:
+    return parse_record_name(qualify_resource(place), place.namespace, place.name)
 
 
 def read_uninstall_plan(
-    place: ObjectLocation, document: JsonObject, limits: SizeLimits
+    place: NamedObject, document: JsonObject, limits: SizeLimits
 ) -> UninstallPlan:
     """Raises ReleaseTooLargeError."""
     release = _inflate(_decode(place, document), limits)
@@ -79,26 +79,18 @@ def read_uninstall_plan(
     return UninstallPlan([each for each in deleted if each != UNPARSED], hooks)
 
 
-def holds_revision(place: ObjectLocation, document: JsonObject) -> bool:
+def holds_revision(place: NamedObject, document: JsonObject) -> bool:
     """Whether the object holds the revision that its name says. Raises ReleaseTooLargeError."""
     release = unpack_release(place, document)
     return place.name == f"sh.helm.release.v1.{release.get('name')}.v{release.get('version')}"
 
 
-def unpack_release(place: ObjectLocation, document: JsonObject) -> JsonObject:
+def unpack_release(place: NamedObject, document: JsonObject) -> JsonObject:
     """Returns Helm's release data in the object, or {} if none. Raises ReleaseTooLargeError."""
     return _inflate(_decode(place, document))
 
 
-def encode_release(place: ObjectLocation, release: JsonObject) -> str:
-    """Returns the value of `data.release` for the object at this place."""
-    encoded = base64.b64encode(compress_body(release))
-    if place.resource == "secrets":
-        encoded = base64.b64encode(encoded)
-    return encoded.decode()
-
-
-def list_manifest(place: ObjectLocation, document: JsonObject) -> list[Reference]:
+def list_manifest(place: NamedObject, document: JsonObject) -> list[Reference]:
     """Returns the objects that the revision's manifest lists. Raises ReleaseTooLargeError."""
     references = _list_manifest_once(_decode(place, document))
     if references is None:
@@ -122,7 +114,7 @@ def _list_manifest_once(compressed: bytes) -> list[Reference] | None:
     return references
 
 
-def _decode(place: ObjectLocation, document: JsonObject) -> bytes:
+def _decode(place: NamedObject, document: JsonObject) -> bytes:
     """Returns the gzipped JSON in `data.release`, or b"" if the object is not in Helm's format."""
     is_secret = place.resource == "secrets"
     if is_secret and get_string(document, "type") != _SECRET_TYPE:
