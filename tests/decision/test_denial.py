@@ -10,8 +10,8 @@ from countersign.api.names import MANUAL
 from countersign.api.types import Losses, Meta, Target
 from countersign.decision import denial
 from countersign.decision.advice import DenialAdvice
+from countersign.decision.blocks import Block
 from countersign.decision.denial import DenialContext
-from countersign.decision.follow_up import FollowUpBlock
 from countersign.decision.identify import Agent, Human, Machine
 from countersign.decision.limits import ReachedLimit
 from countersign.decision.quorum import evaluate_change_request
@@ -380,9 +380,9 @@ def test_denial_of_a_new_request_shows_zero_of_the_required_approvals():
 @pytest.mark.parametrize(
     "closed",
     [
-        FollowUpBlock(REQUEST),
-        FollowUpBlock(REQUEST, NOW),
-        FollowUpBlock(REQUEST, NOW, rejected=True),
+        Block(REQUEST, "payments"),
+        Block(REQUEST, "payments", until=NOW),
+        Block(REQUEST, "payments", until=NOW, rejected=True),
     ],
 )
 def test_denial_caused_by_the_agents_earlier_request_names_the_object_and_the_namespace(

@@ -6,11 +6,8 @@ import pytest
 
 from countersign.api.outcomes import ReviewerVerdict
 from countersign.api.types import Meta, Requester, Target
-from countersign.decision.follow_up import (
-    FollowUpBlock,
-    find_namespaces_blocked_after_denial,
-    get_destructive_verb,
-)
+from countersign.decision.blocks import Block, list_blocks
+from countersign.decision.follow_up import get_destructive_verb
 from countersign.decision.identify import Agent
 from countersign.decision.request import Operation, Request
 from tests.support.objects import (
@@ -36,18 +33,18 @@ def build_deletion_request(name, namespace="payments", **fields):
 
 def find_blocks(*objects, only_namespace=""):
     snapshot = build_snapshot(build_namespace("payments"), build_namespace("shop"), *objects)
-    return find_namespaces_blocked_after_denial(AGENT, snapshot, LATER, only_namespace)
+    return list(list_blocks(AGENT, snapshot, LATER, only_namespace=only_namespace))
 
 
 def test_blocks_can_be_limited_to_one_namespace():
     requests = (build_deletion_request("web"), build_deletion_request("cart", "shop"))
-    assert find_blocks(*requests).keys() == {"payments", "shop"}
-    assert find_blocks(*requests, only_namespace="shop").keys() == {"shop"}
+    assert {block.namespace for block in find_blocks(*requests)} == {"payments", "shop"}
+    assert [block.namespace for block in find_blocks(*requests, only_namespace="shop")] == ["shop"]
 
 
-def test_block_names_the_pending_request_that_expires_first():
+def test_first_block_is_that_of_the_pending_request_that_expires_first():
     first = build_deletion_request("web", expires_at=NOW + HOUR)
-    assert find_blocks(build_deletion_request("api"), first) == {"payments": FollowUpBlock(first)}
+    assert find_blocks(build_deletion_request("api"), first)[0] == Block(first, "payments")
 
 
 def test_request_that_a_person_made_under_the_agents_username_blocks_nothing():
@@ -57,17 +54,22 @@ def test_request_that_a_person_made_under_the_agents_username_blocks_nothing():
 def test_rejection_blocks_for_an_hour_unless_a_newer_round_is_approved():
     rejected = build_deletion_request("web")
     rejection = build_approval(rejected, at=NOW + MINUTE, verdict=ReviewerVerdict.REJECT)
-    assert find_blocks(rejected, rejection) == {
-        "payments": FollowUpBlock(rejected, NOW + MINUTE + HOUR, rejected=True)
-    }
+    stop = Block(rejected, "payments", is_stop=True, until=NOW + MINUTE + HOUR, rejected=True)
+    assert find_blocks(rejected, rejection) == [stop]
 
     newer = replace(build_deletion_request("web", round=2), meta=Meta("round-2", created=NOW))
+    assert stop in find_blocks(rejected, rejection, newer)
+    for by in (KIRO, "alice"):
+        assert stop in find_blocks(rejected, rejection, replace(newer, withdrawn_by=by))
     assert not find_blocks(rejected, rejection, newer, build_approval(newer))
+    assert not find_blocks(
+        rejected, rejection, replace(newer, executed=True), build_approval(newer)
+    )
 
 
 def test_withdrawal_that_the_operator_has_not_seen_yet_blocks_for_an_hour_from_now():
     withdrawn = build_deletion_request("web", withdrawn_by=KIRO)
-    assert find_blocks(withdrawn) == {"payments": FollowUpBlock(withdrawn, LATER + HOUR)}
+    assert find_blocks(withdrawn) == [Block(withdrawn, "payments", until=LATER + HOUR)]
 
 
 def build_update(kind, old_spec, new_spec):

@@ -67,7 +67,8 @@ _WEBHOOKS = {
     HISTORY: {
         "agents-N": "An agent deletes an object.",
         "writes-N": "An agent creates, changes or evicts an object.",
-        "outage-N": "An agent's deletion must wait for its copy, or its update adds an owner. With `history.failurePolicy=Fail`, any of its writes.",
+        "outage-N": "An agent's deletion must wait for its copy, its update adds an owner, or it uninstalls a Helm release. With `history.failurePolicy=Fail`, any of its writes.",
+        "releases-N": "An agent uninstalls a Helm release, where `outage-N` does not apply.",
         "people": "A person writes in a namespace where people's requests require approval.",
         "relabels": "A person or a machine needs approval to take a namespace out of an environment.",
         "(namespaces|dependents)-copy": "An object is deleted as part of an approved deletion. This includes deletions by Kubernetes' own controllers.",

@@ -16,13 +16,12 @@ from countersign.agent_rules.deletion_triggers import list_rules
 from countersign.api.types import BreakGlass, Change, Meta, Suspension, Target
 from countersign.decision import denial
 from countersign.decision.advice import DenialAdvice
+from countersign.decision.blocks import Block
 from countersign.decision.config_validation import validate_environment
 from countersign.decision.emergency import validate_break_glass
-from countersign.decision.follow_up import FollowUpBlock
 from countersign.decision.identify import Agent, Human, Machine
 from countersign.decision.limits import ReachedLimit
 from countersign.decision.quorum import evaluate_change_request
-from countersign.decision.stop import Stop
 from countersign.features.authorizer.rule import _format_denial_message, _resolve_denied_namespaces
 from countersign.features.undo.history import copy_rule
 from countersign.kube.decoder import Oddity
@@ -129,22 +128,31 @@ ANSWERS = {
                 closed, "delete", Target("", "v1", "configmaps", "settings", "payments")
             )
             for closed in (
-                FollowUpBlock(REQUEST),
-                FollowUpBlock(REQUEST, NOW),
-                FollowUpBlock(REQUEST, NOW, rejected=True),
+                Block(REQUEST, "payments"),
+                Block(REQUEST, "payments", until=NOW),
+                Block(REQUEST, "payments", until=NOW, rejected=True),
             )
         ),
         denial.deny_workaround_after_denial(
-            FollowUpBlock(REQUEST), "cordon", Target("", "v1", "nodes", "node-1")
+            Block(REQUEST, "payments"), "cordon", Target("", "v1", "nodes", "node-1")
         ),
     ),
     denial.deny_while_stopped: (
         denial.deny_while_stopped(
             replace(CASE, operation="UPDATE", target=SECRET),
-            Stop("payments", FollowUpBlock(REQUEST)),
+            Block(REQUEST, "payments", is_stop=True),
         ),
     ),
     denial.deny_uninstallation: (UNINSTALLATION,),
+    denial.deny_uninstallation_without_permission: (
+        denial.deny_uninstallation_without_permission("delete", SECRET),
+    ),
+    denial.deny_uninstallation_by_agent: (
+        denial.deny_uninstallation_by_agent("It is too large to check"),
+    ),
+    denial.deny_hook_without_verdict: (
+        denial.deny_hook_without_verdict(replace(CASE, operation="CREATE", target=SECRET)),
+    ),
     denial.deny_rest_of_uninstallation: (
         denial.deny_rest_of_uninstallation(
             replace(CASE, target=SECRET), UNINSTALLATION.message, UNINSTALLATION.causes, NOW

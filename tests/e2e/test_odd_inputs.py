@@ -19,8 +19,10 @@ from countersign.api.types import Meta, Namespace, Profile, Target
 from countersign.api.v1alpha1 import parse_agent_identity, parse_environment
 from countersign.features.undo.history.webhook_configuration import (
     ApprovedDeletionTargets,
+    build_agent_webhooks,
     build_history_webhook_configuration,
     build_history_webhooks,
+    build_outage_webhooks,
 )
 from countersign.operator.protection.compile import build_admission_objects
 from countersign.operator.protection.observed_owners import group_data_owners_by_kind
@@ -30,7 +32,7 @@ from countersign.rbac.objects import parse_binding, parse_role
 from countersign.rbac.privileged_accounts import find_privileged_accounts_for_environments
 from tests.controlplane.objects import manifest
 from tests.controlplane.sentinel import serves_mutating_policies
-from tests.support.objects import NOW, build_person
+from tests.support.objects import NOW, build_person, build_snapshot
 
 IS_SEARCH = os.environ.get("HYPOTHESIS") == "random"
 ETCD_LIMIT = 1_500_000  # bytes of one object, which a dry run does not check
@@ -181,6 +183,9 @@ def compile_inputs(inputs, *, mutating):
     history = build_history_webhooks(
         config, shards, groups, ApprovedDeletionTargets(), path="/", protects_from_people=True
     )
+    history += build_agent_webhooks(config, shards, groups, "/")
+    snapshot = build_snapshot(*environments)
+    history += build_outage_webhooks(config, shards, groups, snapshot, denies_all_writes=False)
     return [
         *(each.body for each in built),
         build_history_webhook_configuration(config, "uid", history),

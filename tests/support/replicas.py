@@ -112,7 +112,11 @@ def answer_access_review(world: InMemoryCluster, review: Json) -> Json:
     resource = "/".join(asked[part] for part in ("resource", "subresource") if part in asked)
     rbac = Rbac(*RbacCache(ListingWatches(world)).get_roles_and_bindings())
     request = RbacRequest(
-        asked["verb"], asked.get("group", ""), resource, asked.get("namespace", "")
+        asked["verb"],
+        asked.get("group", ""),
+        resource,
+        asked.get("namespace", ""),
+        asked.get("name", ""),
     )
     return {
         "status": {

@@ -2,6 +2,8 @@
 the webhook writes.
 """
 
+from dataclasses import replace
+
 import pytest
 
 from countersign.decision.request import Operation
@@ -220,6 +222,33 @@ def test_deletion_of_a_terminating_object_asks_for_no_approval(story, was_reques
     assert answer.message.startswith('ALREADY BEING DELETED: namespace "payments"')
     assert (answer.audit["reason"], answer.audit["environments"]) == ("NoTarget", "default")
     assert story.world.list_change_requests() == before
+
+
+@pytest.mark.parametrize(
+    ("finalizer", "options", "is_allowed"),
+    [
+        ("kubernetes.io/pvc-protection", {}, True),
+        ("kubernetes.io/pvc-protection", {"propagationPolicy": "Background"}, True),
+        ("kubernetes.io/pvc-protection", {"propagationPolicy": "Foreground"}, False),
+        ("kubernetes.io/pvc-protection", {"gracePeriodSeconds": 0}, False),
+        ("kubernetes.io/pvc-protection", None, False),
+        ("foregroundDeletion", {"propagationPolicy": "Foreground"}, True),
+        ("orphan", {"propagationPolicy": "Background"}, False),
+    ],
+    ids=str,
+)
+def test_terminating_object_is_deleted_again_only_if_that_changes_nothing(
+    story, finalizer, options, is_allowed
+):
+    plural = "persistentvolumeclaims"
+    story.world.create(plural, "data", namespace="payments", spec={})
+    ending = {"deletionTimestamp": "2026-01-01T00:00:00Z", "finalizers": [finalizer]}
+    story.world.update(
+        plural, "data", lambda it: it["metadata"].update(ending), namespace="payments"
+    )
+    request = story.world.build_deletion_request(KIRO_USER, plural, "data", namespace="payments")
+    assert story.main.ask(replace(request, options=options)).allowed is is_allowed
+    assert story.world.list_change_requests() == []
 
 
 def test_deletion_of_a_terminating_object_passes_if_it_is_approved_or_needs_no_approval(story):

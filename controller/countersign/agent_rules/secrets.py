@@ -10,14 +10,18 @@ from typing import Final
 from countersign.agent_rules import acts
 from countersign.agent_rules.rule import Finding, RuleContext, RuleFilterInputs
 from countersign.api.names import LABEL_AGENT
-from countersign.api.types import Target
+from countersign.decision.classify import AccessRequest
+from countersign.decision.decide import find_latest_change_request
 from countersign.decision.identify import is_shared_agent
-from countersign.decision.own_work import get_creator
+from countersign.decision.own_work import names_requester_as_creator
+from countersign.decision.request import Operation
 from countersign.kube.cel import quote_string
-from countersign.kube.document import get_string_map
+from countersign.kube.document import get_string
 from countersign.kube.terms import NEW, OLD, CelTerm
+from countersign.kube.times import parse_optional_time
 from countersign.policies.matching import USERNAME
 from countersign.policies.metadata import CREATOR, build_is_copy_cel
+from countersign.signatures.statement import Act
 
 # Deleting Secrets of these types needs no approval: Helm deletes old release Secrets in each
 # upgrade, and Kubernetes regenerates tokens. An agent cannot change a Secret to such a type,
@@ -52,21 +56,32 @@ def evaluate_secret_erasure(context: RuleContext) -> Finding:
     The approval covers the Secret's UID, since a digest of the data could reveal the values.
     """
     request = context.request
-    metadata_checks = (
-        get_string_map(request.old_object, "metadata", each) for each in ("labels", "annotations")
-    )
     namespace = context.snapshot.namespaces.get(request.namespace)
     is_open = namespace and not context.snapshot.covering.find_for_namespace(
         request.namespace, namespace.labels
     )
-    secret = Target("", "v1", "secrets", request.target_name, request.namespace)
-    is_creator = get_creator(secret, *metadata_checks) == request.user.username
-    if is_open or (is_creator and not is_shared_agent(context.who)):
+    if is_open or (names_requester_as_creator(request) and not is_shared_agent(context.who)):
         return None
-    uid = request.target_uid
-    return acts.build_access_request(
-        context,
-        "erase",
-        acts.build_change_to_sign_for_access("erase", {"secret": uid}, (_DATA_LOSS_WARNING,)),
-        uid,
+    return _build_erasure(context, "" if _was_requested_by_name(context) else request.target_uid)
+
+
+def _was_requested_by_name(context: RuleContext) -> bool:
+    """Whether a Helm uninstallation has requested this deletion, while this Secret existed.
+
+    Its request has no UID, because the webhook may not read Secrets (webhook/release_check.py).
+    """
+    request = context.request
+    snapshot = context.snapshot
+    erasure = _build_erasure(context, "")
+    act = Act(
+        snapshot.cluster.uid, Operation.CREATE, erasure.target, erasure.digests, context.who.key
     )
+    latest = find_latest_change_request(act.digest, snapshot)
+    asked = latest.meta.created if latest else None
+    made = parse_optional_time(get_string(request.old_object, "metadata", "creationTimestamp"))
+    return request.operation is Operation.DELETE and bool(made and asked and made <= asked)
+
+
+def _build_erasure(context: RuleContext, uid: str) -> AccessRequest:
+    change = acts.build_change_to_sign_for_access("erase", {"secret": uid}, (_DATA_LOSS_WARNING,))
+    return acts.build_access_request(context, "erase", change, uid)

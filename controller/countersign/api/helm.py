@@ -11,9 +11,10 @@ from typing import Final, NamedTuple
 from countersign.api.names import ANNOTATION_UNINSTALLATION
 
 HOOK_ANNOTATION: Final = "helm.sh/hook"
+DELETE_EVENTS: Final = frozenset({"pre-delete", "post-delete"})
 KEEP_ANNOTATION: Final = "helm.sh/resource-policy"
 RELEASE_NAME_ANNOTATION: Final = "meta.helm.sh/release-name"
-_RELEASE_NAMESPACE_ANNOTATION: Final = "meta.helm.sh/release-namespace"
+RELEASE_NAMESPACE_ANNOTATION: Final = "meta.helm.sh/release-namespace"
 # `sh.helm.release.v1.web.v2` is revision 2 of `web`. Helm limits a release's name to 53 characters.
 _RECORD_NAME: Final = r"sh\.helm\.release\.v1\.([a-z0-9](?:[-.a-z0-9]{0,51}[a-z0-9])?)\.v([0-9]+)"
 _SHELL_SAFE_NAME: Final = r"[a-z0-9][-.a-z0-9]*"
@@ -59,12 +60,12 @@ def parse_record_name(kind: str, namespace: str, name: str) -> RevisionName:
 def read_release(annotations: Mapping[str, str]) -> str:
     """The release to which an object with these annotations belongs, or "". Hooks name none."""
     name = annotations.get(RELEASE_NAME_ANNOTATION)
-    return f"{annotations.get(_RELEASE_NAMESPACE_ANNOTATION, '')}/{name}" if name else ""
+    return f"{annotations.get(RELEASE_NAMESPACE_ANNOTATION, '')}/{name}" if name else ""
 
 
 def build_release_annotations(release: str) -> dict[str, str]:
     namespace, _, name = release.partition("/")
-    return {_RELEASE_NAMESPACE_ANNOTATION: namespace, RELEASE_NAME_ANNOTATION: name}
+    return {RELEASE_NAMESPACE_ANNOTATION: namespace, RELEASE_NAME_ANNOTATION: name}
 
 
 def get_release_namespace(release: str) -> str:

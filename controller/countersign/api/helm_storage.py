@@ -13,7 +13,7 @@ from functools import lru_cache
 from itertools import count
 from typing import Final, NamedTuple
 
-from countersign.api.helm import KEEP_ANNOTATION, RevisionName, parse_record_name
+from countersign.api.helm import DELETE_EVENTS, KEEP_ANNOTATION, RevisionName, parse_record_name
 from countersign.api.named_object import NamedObject, qualify_resource
 from countersign.kube.document import JsonObject, get_list, get_mapping, get_string, parse_json
 
@@ -21,11 +21,12 @@ _SECRET_TYPE: Final = "helm.sh/release.v1"  # noqa: S105  # the type of a Secret
 _MAX_BYTES: Final = 32 * 2**20
 _MAX_VALUES: Final = 1_000_000
 """The limit on the values of the release's JSON, and on the keys and values of its manifest."""
-_MAX_OBJECTS: Final = 5000
+MAX_OBJECTS: Final = 5000
+_MAX_DELETE_HOOKS: Final = 200
 _MAX_DEPTH: Final = 200
 _UNPARSED_DOCUMENT: Final = object()
 _NULLS: Final = ("~", "null", "Null", "NULL")
-LIMITS: Final = f"{_MAX_BYTES // 2**20} MiB, {_MAX_VALUES:,} values or {_MAX_OBJECTS:,} objects"
+LIMITS: Final = f"{_MAX_BYTES // 2**20} MiB, {_MAX_VALUES:,} values or {MAX_OBJECTS:,} objects"
 
 
 class ReleaseTooLargeError(Exception):
@@ -56,9 +57,11 @@ _DEFAULT_LIMITS: Final = SizeLimits()
 class UninstallPlan(NamedTuple):
     """What `helm uninstall` would do with a revision."""
 
-    deleted: Sequence[Reference] = ()
-    hooks: Sequence[str] = ()
-    """The names of its pre-delete and post-delete hooks, with "" for a generated name."""
+    deleted: Sequence[Reference]
+    hooks: Sequence[Reference]
+    """Its pre-delete and post-delete hooks, except those with a generated name."""
+    hook_names: Sequence[str]
+    """The names of all those hooks, with "" for a generated name."""
 
 
 def parse_revision_name(place: NamedObject) -> RevisionName:
@@ -70,13 +73,20 @@ def read_uninstall_plan(
 ) -> UninstallPlan:
     """Raises ReleaseTooLargeError."""
     release = _inflate(_decode(place, document), limits)
-    deleted = parse_manifest(get_string(release, "manifest"), limits, omit_kept=True)
     hooks = [
-        get_string(hook, "name")
+        hook
         for hook in get_list(release, "hooks")
-        if any(event in ("pre-delete", "post-delete") for event in get_list(hook, "events"))
+        if any(str(event) in DELETE_EVENTS for event in get_list(hook, "events"))
     ]
-    return UninstallPlan([each for each in deleted if each != UNPARSED], hooks)
+    if len(hooks) > _MAX_DELETE_HOOKS:
+        raise ReleaseTooLargeError
+    deleted = parse_manifest(get_string(release, "manifest"), limits, omit_kept=True)
+    created = parse_manifest("\n---\n".join(get_string(hook, "manifest") for hook in hooks), limits)
+    return UninstallPlan(
+        deleted=[each for each in deleted if each != UNPARSED],
+        hooks=[each for each in created if each != UNPARSED],
+        hook_names=[get_string(hook, "name") for hook in hooks],
+    )
 
 
 def holds_revision(place: NamedObject, document: JsonObject) -> bool:
@@ -167,7 +177,7 @@ def parse_manifest(
             name = get_string(item, "metadata", "name")
             if api_version and kind and name:
                 references.append(Reference(api_version, kind, namespace, name))
-    if len(references) > _MAX_OBJECTS:
+    if len(references) > MAX_OBJECTS:
         raise ReleaseTooLargeError
     return references
 
@@ -176,7 +186,7 @@ def _load_documents(manifest: str, max_values: int) -> list[object]:
     """Parses each YAML document alone, so that an error in one does not hide the others."""
     import yaml  # noqa: PLC0415  # Imported lazily for a fast start
 
-    if manifest.count("\n---") > 2 * _MAX_OBJECTS:
+    if manifest.count("\n---") > 2 * MAX_OBJECTS:
         raise ReleaseTooLargeError
     documents: list[object] = []
     values = count()

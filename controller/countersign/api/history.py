@@ -13,6 +13,10 @@ NAME: Final = "countersign-history"
 
 The ClusterRole that owns the configuration, and that role's binding, have the same name.
 """
+PATH: Final = "/history"
+"""The webhook's route for agents' writes, and for others that are recorded (webhook/writes.py)."""
+READY_PATH: Final = "/ready-to-copy"
+"""The route that waits until PATH has stored its copy or its verdict. It has no secret."""
 ENTRY_KEY: Final = f"{GROUP}/change"
 """The key of the annotation that holds an entry's header.
 

@@ -11,6 +11,7 @@ from functools import partial
 
 from fastapi import FastAPI
 
+from countersign.api.history import PATH, get_history_namespace
 from countersign.app.features import list_feature_hook_functions
 from countersign.cache.shared_reads import SharedLiveReads
 from countersign.cache.views import CachedState, LiveReader, Watches
@@ -34,6 +35,7 @@ from countersign.webhook.decider import ChangeDecider
 from countersign.webhook.dependencies import WebhookDependencies
 from countersign.webhook.evaluate import ChangeEvaluator, DecisionSettings
 from countersign.webhook.extension import WebhookContext, WebhookExtension
+from countersign.webhook.follow_up import FollowUpDenier
 from countersign.webhook.labelling import Labeller
 from countersign.webhook.metrics import PrometheusMetrics
 from countersign.webhook.parsers import SchemaResourceParsers
@@ -44,7 +46,10 @@ from countersign.webhook.routes import (
     build_label_router,
     build_removal_router,
 )
+from countersign.webhook.uninstallation_verdicts import VerdictStore
+from countersign.webhook.uninstallations import UninstallationJudge
 from countersign.webhook.write_access import WriteAccessCheck
+from countersign.webhook.writes import WriteEndpoint, build_waiting_router, build_write_router
 
 
 @dataclass(frozen=True, slots=True)
@@ -66,6 +71,9 @@ class WebhookAdapters:
 class WebhookServices:
     context: WebhookContext
     review: AdmissionPipeline
+    writes: WriteEndpoint
+    waiting: WriteEndpoint
+    attempts: AttemptLog
     labeller: Labeller
     extensions: tuple[WebhookExtension, ...]
 
@@ -114,16 +122,16 @@ def build_webhook_services(settings: Settings, adapters: WebhookAdapters) -> Web
     decider = ChangeDecider(evaluator, opener, recent_approvals)
     shared_reads = SharedLiveReads(adapters.live, timeout=LIVE_READ_TIMEOUT)
     write_access = WriteAccessCheck(decider, shared_reads)
-    attempts = AttemptLog(state, clock, log, history=settings.history)
+    attempts = AttemptLog(state, clock, log)
     context = WebhookContext(
         settings,
         api,
         dependencies,
         AdmissionPipeline(dependencies, decider, agent_rules, write_access, recent_approvals),
         decider,
+        agent_rules,
         write_access,
         adapters.metrics,
-        attempts.log_attempted_agent_write,
         ServerClock(clock, adapters.clock_ahead, tolerance=timedelta(seconds=2)),
     )
     extensions = tuple(extend(context) for extend in list_feature_hook_functions("webhook"))
@@ -143,7 +151,20 @@ def build_webhook_services(settings: Settings, adapters: WebhookAdapters) -> Web
         unlabelled_kinds=settings.unlabelled_kinds,
         observe=attempts.log_write_unless_history_will,
     )
-    return WebhookServices(context, review, labeller, extensions)
+    history = next((each.writes for each in extensions if each.writes), None)
+    follow_ups = FollowUpDenier(context, history)
+    store = get_history_namespace(settings.namespace)
+    verdicts = VerdictStore(api, context.server_clock, store=store)
+    uninstallations = UninstallationJudge(context, follow_ups, verdicts, history)
+    return WebhookServices(
+        context,
+        review,
+        writes=WriteEndpoint(context, follow_ups, uninstallations, history, only_waits=False),
+        waiting=WriteEndpoint(context, follow_ups, uninstallations, history, only_waits=True),
+        attempts=attempts,
+        labeller=labeller,
+        extensions=extensions,
+    )
 
 
 def build_webhook_app(
@@ -154,10 +175,13 @@ def build_webhook_app(
 ) -> FastAPI:
     metrics = services.context.metrics
     extensions = services.extensions
+    secret_routes = [PATH, *(route for each in extensions for route in each.secret_routes)]
     return create_app(
         # FastAPI tries the routes in this order, so the busiest come first.
         [
             build_decision_router(services.review, metrics),
+            build_write_router(services.writes, services.attempts),
+            build_waiting_router(services.waiting),
             *(router for each in extensions for router in each.routers),
             build_label_router(services.labeller),
             build_heartbeat_router(get_log_failure, list_stopped_watches),
@@ -165,8 +189,6 @@ def build_webhook_app(
         ],
         metrics,
         readiness_checks=[services.review.check_readiness, *readiness_checks],
-        secret_paths={
-            route: path for each in extensions for route, path in each.secret_paths.items()
-        },
+        secret_paths={route: partial(services.writes.get_path, route) for route in secret_routes},
         callers=frozenset(services.context.settings.client_names),
     )

@@ -4,7 +4,7 @@ docs/reference/decision-rules.md, Protected requests, lists these changes.
 """
 
 from collections.abc import Mapping
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from typing import Final
 
 from countersign.api.digests import compute_deletion_digest, compute_write_digest
@@ -285,6 +285,26 @@ def is_scale_to_zero(request: Request) -> bool:
     return has_zero_replicas(request) and not _adds_owner_reference(request)
 
 
+def repeats_deletion(request: Request) -> bool:
+    """Whether it deletes a terminating object again, in a way that destroys nothing sooner.
+
+    A second deletion could shorten the grace period, or delete dependents: at once, or those that
+    the first one was to orphan.
+    """
+    options = request.options
+    metadata = get_mapping(request.old_object, "metadata")
+    if request.operation is not Operation.DELETE or options is None:
+        return False
+    finalizers = get_list(metadata, "finalizers")
+    is_foreground = options.get("propagationPolicy") == "Foreground"
+    return (
+        "deletionTimestamp" in metadata
+        and "orphan" not in finalizers
+        and options.get("gracePeriodSeconds") is None
+        and (not is_foreground or "foregroundDeletion" in finalizers)
+    )
+
+
 def has_zero_replicas(request: Request) -> bool:
     if request.kind not in SCALABLE_KINDS or request.operation is not Operation.UPDATE:
         return False
@@ -361,16 +381,7 @@ def _build_old_and_new_digests(old: JsonObject, new: JsonObject, *, generation: 
 
 
 def _build_target(request: Request) -> Target:
-    return Target(
-        group=request.group,
-        version=request.version,
-        resource=request.resource,
-        name=request.target_name,
-        # For a Namespace, the API server sets the request's namespace to the object's own name
-        # (requestinfo.go).
-        namespace="" if request.kind == NAMESPACES else request.namespace,
-        uid=request.target_uid,
-    )
+    return replace(request.target, uid=request.target_uid)
 
 
 def parse_protected_change(request: Request) -> Deletion | NamespaceRelabel | None:

@@ -220,6 +220,17 @@ def find_environments_for_write_access(
     return tuple(each for each in covering if each.requires_write_access)
 
 
+def find_environments_of_place(namespace: str, snapshot: Snapshot) -> Environments:
+    """Those that cover the namespace. For "", or one that is not cached, that is `default`."""
+    if namespace in snapshot.namespaces:
+        return _find_namespace_environments(namespace, snapshot)
+    return _add_default_environment((), snapshot)
+
+
+def is_enforced_in(namespace: str, snapshot: Snapshot) -> bool:
+    return _does_any_enforce(find_environments_of_place(namespace, snapshot))
+
+
 def _does_any_enforce(environments: Environments) -> bool:
     return any(each.mode is Mode.ENFORCE for each in environments)
 

@@ -30,7 +30,7 @@ from countersign.api.names import (
     POD_SECURITY_RESOURCE,
 )
 from countersign.api.outcomes import TOO_FEW_REVIEWERS
-from countersign.api.protected_kinds import KINDS, NAMESPACES, REVIEWERS, get_affected_namespace
+from countersign.api.protected_kinds import KINDS, NAMESPACES, REVIEWERS
 from countersign.api.shortfalls import describe_shortfalls
 from countersign.api.types import ChangeRequest, Lockdown, Target
 from countersign.api.usernames import omit_short_names
@@ -40,12 +40,11 @@ from countersign.decision.advice import (
     UPDATE_IN_PLACE,
     DenialAdvice,
 )
-from countersign.decision.follow_up import FollowUpBlock
+from countersign.decision.blocks import Block
 from countersign.decision.identify import Actor, Agent, Human, Machine, is_shared_agent
 from countersign.decision.limits import ReachedLimit
 from countersign.decision.quorum import ApprovalTally, RequestState
 from countersign.decision.response import AdmissionAnswer, Reason
-from countersign.decision.stop import Stop
 from countersign.kube.times import format_time
 from countersign.kube.words import format_truncated_list
 
@@ -312,7 +311,7 @@ def deny_rejected_request(
 
 
 def deny_workaround_after_denial(
-    block: FollowUpBlock,
+    block: Block,
     verb: str,
     attempted: Target,
     helm_warnings: Sequence[str] = (),
@@ -323,7 +322,7 @@ def deny_workaround_after_denial(
     The first warning does not name `attempted`, so that kubectl prints it only once for a command
     with many objects.
     """
-    namespace = get_affected_namespace(block.request.target)
+    namespace = block.namespace
     rule = f"you may not delete, stop or evict what others created in the namespace {namespace}"
     # When a node drain is denied, explain that the node runs pods of the blocked namespace.
     why = ""
@@ -333,14 +332,14 @@ def deny_workaround_after_denial(
     return _build_follow_up_denial(block, not_done, rule, helm_warnings)
 
 
-def deny_while_stopped(context: DenialContext, stop: Stop) -> AdmissionAnswer:
-    """The denial of any write by an agent that is stopped (decision/stop.py)."""
+def deny_while_stopped(context: DenialContext, stop: Block) -> AdmissionAnswer:
+    """The denial of any write by an agent that is stopped (decision/blocks.py)."""
     rule = f"you may change nothing in the namespace {stop.namespace}"
-    return _build_follow_up_denial(stop.block, context.not_done_message, rule)
+    return _build_follow_up_denial(stop, context.not_done_message, rule)
 
 
 def _build_follow_up_denial(
-    block: FollowUpBlock, not_done: str, rule: str, helm_warnings: Sequence[str] = ()
+    block: Block, not_done: str, rule: str, helm_warnings: Sequence[str] = ()
 ) -> AdmissionAnswer:
     name = block.request.meta.name
     if block.until is None:
@@ -405,6 +404,26 @@ def deny_rest_of_uninstallation(
         f"{context.not_done_message}. Until {format_time(until)}, that counts as a part of the denied uninstallation.",
     )
     return replace(answer, warnings=())
+
+
+def deny_uninstallation_without_permission(verb: str, target: Target) -> AdmissionAnswer:
+    return deny_uninstallation_by_agent(f"You may not {verb} {_format_kind_and_name(target)}")
+
+
+def deny_uninstallation_by_agent(why: str) -> AdmissionAnswer:
+    """An obstacle for `deny_uninstallation` that no approval lifts."""
+    return _build_denial(
+        Reason.FORBIDDEN,
+        _build_causes("Forbidden", "", needs_human=True),
+        f"NOT ALLOWED. A person must uninstall this release. {why}. Tell the person you work for.",
+    )
+
+
+def deny_hook_without_verdict(context: DenialContext) -> AdmissionAnswer:
+    return deny_forbidden(
+        context,
+        "An agent creates a pre-delete or post-delete hook only in a helm uninstall that Countersign has allowed. If this was one, retry once.",
+    )
 
 
 def get_change_request_name(answer: AdmissionAnswer) -> str:

@@ -3,8 +3,9 @@
 The webhook sees one object and not the command. Helm's commands begin like this:
 
 - `install`, `upgrade` and `rollback` create a new record.
-- `uninstall` updates the newest record to the status `uninstalling`. Then it creates its pre-delete
-  hooks, and deletes the objects of the manifest, even if that update was denied.
+- `uninstall` deletes the old object of its first pre-delete hook, and updates the newest record to
+  the status `uninstalling`. Then it creates its pre-delete hooks, and deletes the objects of the
+  manifest, even if that update was denied.
 """
 
 from collections.abc import Mapping
@@ -24,9 +25,24 @@ def find_release(request: Request) -> str:
     return find_recorded_release(request) or helm.read_release(_get_annotations(request))
 
 
-def get_hook_events(request: Request) -> str:
-    """When Helm runs the request's object as a hook, as in "pre-install,pre-delete", or ""."""
-    return _get_annotations(request).get(helm.HOOK_ANNOTATION, "").lower()
+def get_hook_events(request: Request) -> set[str]:
+    """When Helm runs the request's object as a hook, such as at `pre-delete`."""
+    listed = _get_annotations(request).get(helm.HOOK_ANNOTATION, "")
+    return {event.strip() for event in listed.lower().split(",")} - {""}
+
+
+def recreates_hook_in_use(request: Request, release: str) -> bool:
+    """Whether it creates a delete hook that the release's pods may need, and that runs nothing.
+
+    Helm has just deleted the old one, before it could learn that the uninstallation is denied.
+    """
+    events = get_hook_events(request)
+    return (
+        request.operation is Operation.CREATE
+        and str(request.kind) in ("configmaps", "secrets", "serviceaccounts")
+        and request.namespace == helm.get_release_namespace(release)
+        and bool(events & helm.DELETE_EVENTS and events - helm.DELETE_EVENTS)
+    )
 
 
 def is_record_update(request: Request) -> bool:

@@ -37,8 +37,9 @@ from countersign.api.types import (
 )
 from countersign.decision.classify import Deletion
 from countersign.decision.identify import Actor, Agent, Human
+from countersign.decision.request import Request
 from countersign.decision.snapshot import Snapshot
-from countersign.kube.document import JsonObject, get_list, get_mapping, get_string
+from countersign.kube.document import JsonObject, get_list, get_mapping, get_string, get_string_map
 
 _LABELS: Final = (LABEL_AGENT, LABEL_PERSON)
 NEVER_OWN: Final = "\0"
@@ -70,6 +71,13 @@ def get_creator(target: Target, labels: Mapping[str, str], annotations: Mapping[
     if labels.keys().isdisjoint(_LABELS) or is_creator_copied(target, annotations):
         return ""
     return annotations.get(ANNOTATION_CREATED_BY, "")
+
+
+def names_requester_as_creator(request: Request) -> bool:
+    """Whether `get_creator` finds the requester on the request's old object."""
+    labels = get_string_map(request.old_object, "metadata", "labels")
+    annotations = get_string_map(request.old_object, "metadata", "annotations")
+    return get_creator(request.target, labels, annotations) == request.user.username
 
 
 def get_creator_of_target(deletion: Deletion) -> str:

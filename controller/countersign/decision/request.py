@@ -46,6 +46,8 @@ class Request:
     object: JsonObject | None
     old_object: JsonObject | None
     dry_run: bool
+    options: JsonObject | None = None
+    """Such as the DeleteOptions. None if they are unknown."""
     is_revocation: bool = False
     """Whether it came through the webhook entry for rejections and removals of keys.
 

@@ -91,6 +91,7 @@ class _Request(msgspec.Struct, frozen=True, gc=False, rename="camel"):
     object: dict[str, Any] | None = None
     old_object: dict[str, Any] | None = None
     dry_run: bool | None = None
+    options: dict[str, Any] | None = None
 
 
 class _Review(msgspec.Struct, frozen=True, gc=False, rename="camel"):
@@ -195,6 +196,7 @@ def _decode_strictly(body: bytes) -> Request:
         object=request.object,
         old_object=request.old_object,
         dry_run=request.dry_run or False,
+        options=request.options,
     )
 
 

@@ -28,7 +28,8 @@ def create_app(
     """The application for an `HttpServer`.
 
     Each of the `readiness_checks` returns why the replica is not ready, or an empty text.
-    `callers` and `seconds`: see `ReviewLimits`. `secret_paths`: see `WebhookExtension`.
+    `callers` and `seconds`: see `ReviewLimits`. `secret_paths` has a function for each route with a
+    secret, which returns the only path at which that route answers.
     """
     app = FastAPI(
         docs_url=None,

@@ -21,15 +21,10 @@ _log: Final = logging.getLogger(__name__)
 
 
 class AttemptLog:
-    """Logs agents' attempted writes. `history` says whether the history is enabled."""
-
-    def __init__(
-        self, state: CachedState, clock: Clock, log: DecisionLog, *, history: bool
-    ) -> None:
+    def __init__(self, state: CachedState, clock: Clock, log: DecisionLog) -> None:
         self._state = state
         self._clock = clock
         self._log = log
-        self._history = history
 
     def log_attempted_agent_write(self, request: Request) -> None:
         """Records an agent's write.
@@ -54,5 +49,5 @@ class AttemptLog:
 
         This is for the labelling webhook, which the API server calls first.
         """
-        if not self._history or request.subresource or request.group in UNSEEN_GROUPS:
+        if request.subresource or request.group in UNSEEN_GROUPS:
             self.log_attempted_agent_write(request)

@@ -21,6 +21,7 @@ from countersign.api.types import (
     Target,
 )
 from countersign.cache.views import LiveReader
+from countersign.decision.blocks import find_open_uninstallation
 from countersign.decision.classify import Deletion
 from countersign.decision.decide import DecisionFacts
 from countersign.decision.identify import Actor, Agent, Human, Machine
@@ -32,7 +33,6 @@ from countersign.decision.limits import (
 from countersign.decision.quorum import explain_extra_approval
 from countersign.decision.scale_to_zero import is_target_gone
 from countersign.decision.snapshot import Snapshot
-from countersign.decision.stop import find_open_uninstallation
 from countersign.decision.verdict import NeedsChangeRequest, Unapproved
 from countersign.kube.errors import CannotDecideError
 from countersign.signatures.change_lines import format_owned_object_lines

@@ -3,13 +3,13 @@
 import logging
 from collections.abc import Mapping
 from dataclasses import replace
-from typing import Final
+from typing import Final, NamedTuple
 
 from countersign.api.data_owners import is_ephemeral_owner_kind
 from countersign.api.protected_kinds import NAMESPACES, must_count_losses
 from countersign.api.types import ChangeRequest, Losses, Target
 from countersign.cache.views import LiveReadQuery
-from countersign.decision.classify import Deletion, ProtectedChange
+from countersign.decision.classify import Deletion, ProtectedChange, parse_protected_change
 from countersign.decision.response import AdmissionAnswer
 from countersign.decision.snapshot import Snapshot
 from countersign.decision.verdict import (
@@ -32,11 +32,17 @@ from countersign.webhook.denials import (
 )
 from countersign.webhook.evaluate import ChangeEvaluator, Evaluation, ProtectedRequest
 from countersign.webhook.live_decision import CONTENDED, build_live_query, decide_live
+from countersign.webhook.scale_down import classify_scale_to_zero
 
 _log = logging.getLogger(__name__)
 
 _MAX_ATTEMPTS_TO_OPEN: Final = 4
 """How often step 4 tries to open a change request, while other calls keep opening it first."""
+
+
+class Preview(NamedTuple):
+    protected: ProtectedRequest
+    evaluation: Evaluation
 
 
 class ChangeDecider:
@@ -78,13 +84,29 @@ class ChangeDecider:
             return add_rule_name_to_logs(answer, protected.rule)
         return answer
 
-    async def evaluate_if_protected(
+    async def preview(self, admission: Admission) -> Preview | None:
+        """What /validate decides in step 2, for another route. None unless it gets the request too.
+
+        This opens no change request.
+        """
+        change = parse_protected_change(admission.request)
+        if change is None:
+            return None
+        snapshot = admission.dependencies.state.snapshot()
+        protected = ProtectedRequest(admission.request, change, snapshot)
+        if admission.request.subresource == "scale":  # The request does not contain the workload.
+            scale = await classify_scale_to_zero(admission, change.target, snapshot)
+            if not isinstance(scale, ProtectedRequest):
+                return None
+            protected = scale
+        admission = replace(admission, request=protected.request)
+        evaluation = await self._evaluate_if_protected(admission, protected.change)
+        return Preview(protected, evaluation) if evaluation else None
+
+    async def _evaluate_if_protected(
         self, admission: Admission, deletion: ProtectedChange
     ) -> Evaluation | None:
-        """Step 2 for a deletion of any object. None unless /validate gets it too.
-
-        It does so because of the object's kind, or because the object owns data or workloads.
-        """
+        """A deletion is protected because of its kind, or because its object owns data or workloads."""
         snapshot = admission.dependencies.state.snapshot()
         evaluation = await self._evaluate(admission, deletion, snapshot, {})
         if evaluation.is_enforced:

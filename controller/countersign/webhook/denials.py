@@ -10,7 +10,7 @@ from countersign.api.protected_kinds import KINDS, NAMESPACES
 from countersign.api.types import NOT_A_DELETION, ChangeRequest, Losses
 from countersign.decision import denial
 from countersign.decision.advice import build_advice
-from countersign.decision.classify import Deletion
+from countersign.decision.classify import Deletion, repeats_deletion
 from countersign.decision.confirmation import find_confirmer
 from countersign.decision.decide import DecisionFacts, get_change_operation, is_dry_run_allowed
 from countersign.decision.earlier_signatures import explain_how_previous_request_ended
@@ -72,7 +72,7 @@ async def answer_denial(
 async def _ask_for_approval(
     admission: Admission, opener: ChangeRequestOpener, facts: DecisionFacts, verdict: Unapproved
 ) -> AdmissionAnswer | ChangeRequest:
-    if answer := _deny_if_deletion_is_under_way(admission.request, facts, verdict):
+    if answer := _answer_if_deletion_is_under_way(admission.request, facts, verdict):
         return answer
     if answer := await deny_if_scale_to_zero_deletes_pvcs(admission, facts):
         return answer
@@ -83,14 +83,15 @@ async def _ask_for_approval(
     return await _open_change_request(admission, opener, facts, verdict)
 
 
-def _deny_if_deletion_is_under_way(
+def _answer_if_deletion_is_under_way(
     request: Request, facts: DecisionFacts, verdict: Unapproved
 ) -> AdmissionAnswer | None:
-    """Deny deleting a terminating object, or scaling it to zero: its request would end at once.
+    """Answer a deletion of a terminating object, or a scale to zero: its request would end at once.
 
-    It is not allowed either: a second DELETE can change the grace period, or what goes with the
-    object.
+    Only a deletion that changes nothing is allowed.
     """
+    if repeats_deletion(request):
+        return build_allow(request, facts.snapshot, AllowVerdict(Reason.NOT_GUARDED))
     is_terminating = bool(get_string(request.old_object, "metadata", "deletionTimestamp"))
     deletes = get_change_operation(facts.change) is Operation.DELETE
     if not (is_terminating and (deletes or facts.is_scale_to_zero)):

@@ -3,6 +3,7 @@
 import logging
 from collections.abc import Iterable
 from dataclasses import dataclass, replace
+from http import HTTPStatus
 from typing import Protocol
 
 from countersign.api.types import ChangeRequest
@@ -65,6 +66,25 @@ class DeletionRecorder(Protocol):
         Raises StoreUnwritableError if reviewers were told that the deletion can be undone, and the
         history cannot be written.
         """
+
+
+class WriteHistory(Protocol):
+    """What webhook/writes.py and its checks ask of the history. Methods raise CountersignError."""
+
+    async def has_created(self, username: str, uid: str) -> bool:
+        """Whether an entry shows that this user created the object."""
+
+    async def record_write(self, request: Request) -> AdmissionAnswer:
+        """Record a write, or deny it: for lack of a copy, or because another route denies it."""
+
+    async def wait_for_copy(self, request: Request) -> AdmissionAnswer:
+        """Allow a write once `record_write`, on any replica, has stored the copy that it needs."""
+
+    async def lacks_room(self, request: Request) -> bool:
+        """Whether the write needs a copy, and the agent's share of the history is full."""
+
+    def deny_if_copy_is_owed(self, request: Request, status: HTTPStatus) -> AdmissionAnswer | None:
+        """The denial of a write whose review would get this HTTP error, if it may need a copy."""
 
 
 class RejectionNotes(Protocol):

@@ -1,16 +1,16 @@
 """How an optional feature plugs into the webhook's process."""
 
-from collections.abc import Awaitable, Callable, Coroutine, Mapping, Sequence
-from dataclasses import dataclass, field
+from collections.abc import Awaitable, Callable, Coroutine, Sequence
+from dataclasses import dataclass
 from typing import Any
 
 from fastapi import APIRouter
 
 from countersign.config.settings import Settings
-from countersign.decision.request import Request
 from countersign.kube.api import Api, Clock
+from countersign.webhook.agent_rules import AgentRuleEvaluator
 from countersign.webhook.decider import ChangeDecider
-from countersign.webhook.dependencies import DeletionRecorder, WebhookDependencies
+from countersign.webhook.dependencies import DeletionRecorder, WebhookDependencies, WriteHistory
 from countersign.webhook.metrics import PrometheusMetrics
 from countersign.webhook.review import AdmissionPipeline
 from countersign.webhook.write_access import WriteAccessCheck
@@ -26,10 +26,9 @@ class WebhookContext:
     pipeline: AdmissionPipeline
     """Decides like /validate and /rules, but without the history."""
     decider: ChangeDecider
+    agent_rules: AgentRuleEvaluator
     write_access: WriteAccessCheck
     metrics: PrometheusMetrics
-    log_attempt: Callable[[Request], None]
-    """Writes an agent's request, on which the core does not decide, to the decision log."""
     server_clock: Clock
 
 
@@ -43,11 +42,9 @@ class WebhookExtension:
     Each must come from `create_admission_review_router`, so that its routes have the same checks as
     /validate.
     """
-    secret_paths: Mapping[str, Callable[[], str]] = field(default_factory=dict)
-    """For each route with a secret, a function that returns its whole path, ending in the secret.
-
-    The route answers only at that path.
-    """
+    secret_routes: Sequence[str] = ()
+    """The routes that answer only at a path with a secret (policies/secret_paths.py)."""
+    writes: WriteHistory | None = None
     recorder: DeletionRecorder | None = None
     task: Callable[[Callable[[], bool], Callable[[], bool]], Coroutine[Any, Any, None]] | None = (
         None

@@ -5,8 +5,8 @@ limit gets a 4xx with a short explanation, and a failed decision gets an Admissi
 `allowed: false`. After an HTTP error, the API server applies the webhook's failure policy, which
 lets labelling, revocations and the logging of removals fail open.
 
-http/review_route.py has the checks that run before these functions. Features add /history,
-/ready-to-copy, the routes for recorded deletions, and /authorize.
+http/review_route.py has the checks that run before these functions. writes.py has /history and
+/ready-to-copy. Features add the routes for recorded deletions, and /authorize.
 """
 
 import logging

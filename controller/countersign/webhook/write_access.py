@@ -10,20 +10,18 @@ the others go on to their own checks and copies at once, as they do in any other
 from dataclasses import replace
 
 from countersign.cache.shared_reads import SharedLiveReads
-from countersign.decision.classify import Deletion, is_scale_to_zero, parse_deletion
+from countersign.decision.classify import is_scale_to_zero
 from countersign.decision.coverage import find_environments_for_write_access
 from countersign.decision.request import Operation
 from countersign.decision.response import AdmissionAnswer, Reason
 from countersign.decision.snapshot import Snapshot
 from countersign.decision.verdict import AllowVerdict
 from countersign.decision.write_access import build_write_access, is_write_in_namespace
-from countersign.kube.document import get_mapping
 from countersign.webhook.admission import Admission
 from countersign.webhook.allows import BY_APPROVAL
 from countersign.webhook.annotations import build_allow
 from countersign.webhook.decider import ChangeDecider
 from countersign.webhook.evaluate import Evaluation, ProtectedRequest
-from countersign.webhook.scale_down import classify_scale_to_zero
 
 
 class WriteAccessCheck:
@@ -80,36 +78,22 @@ class WriteAccessCheck:
         return access
 
     async def _find_approvable_deletion(self, admission: Admission) -> ProtectedRequest | None:
-        """The request as a deletion, if it needs or has an approval of its own. That is enough."""
-        deletion = await _classify_pure_deletion(admission)
-        if deletion is None:
+        """The request as a deletion, if it needs or has an approval of its own. That is enough.
+
+        Of the updates, only the subresource `scale` counts. Any other could also change what its
+        reviewers never saw.
+        """
+        request = admission.request
+        is_scale = request.subresource == "scale" and is_scale_to_zero(request)
+        if request.operation is not Operation.DELETE and not is_scale:
             return None
-        admission = replace(admission, request=deletion.request)
-        evaluation = await self._decider.evaluate_if_protected(admission, deletion.change)
-        if evaluation is None:
+        preview = await self._decider.preview(admission)
+        if preview is None:
             return None
+        deletion, evaluation = preview
         if evaluation.is_own_work:  # Only a live read shows whose objects go with it.
+            admission = replace(admission, request=deletion.request)
             evaluation = await self._decider.decide_again(admission, evaluation)
         if evaluation.is_allowed and evaluation.verdict.reason not in BY_APPROVAL:
             return None
         return deletion
-
-
-async def _classify_pure_deletion(admission: Admission) -> ProtectedRequest | None:
-    """A deletion, or a scale to zero through the subresource `scale`.
-
-    Any other update that counts as a deletion could also change what its reviewers never saw.
-    """
-    request = admission.request
-    has_replicas = bool(get_mapping(request.old_object, "spec").get("replicas"))
-    is_scale = request.subresource == "scale" and has_replicas and is_scale_to_zero(request)
-    if request.operation is not Operation.DELETE and not is_scale:
-        return None
-    change = parse_deletion(request)
-    if not isinstance(change, Deletion):
-        return None
-    snapshot = admission.dependencies.state.snapshot()
-    if not is_scale:
-        return ProtectedRequest(request, change, snapshot)
-    scale = await classify_scale_to_zero(admission, change.target, snapshot)
-    return scale if isinstance(scale, ProtectedRequest) else None

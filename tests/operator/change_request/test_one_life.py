@@ -4,7 +4,7 @@ These tests run the webhook and the operator together.
 
 import pytest
 
-from countersign.decision.follow_up import find_namespaces_blocked_after_denial
+from countersign.decision.blocks import list_blocks
 from countersign.decision.response import Reason
 from countersign.kube.api import ApiError
 from tests.operator._rejections import store_unseen
@@ -143,7 +143,7 @@ def test_executed_deletion_without_a_quorum_causes_no_follow_up_denials(story, e
     LOSSES_OF_THE_QUORUM[event](story)
     snapshot = story.world.snapshot()
     agent = snapshot.identify(KIRO_USER)
-    assert find_namespaces_blocked_after_denial(agent, snapshot, story.world.now) == {}
+    assert not list(list_blocks(agent, snapshot, story.world.now))
     assert get_status_cause(story.sign(executed, "carol"), "fault") == "RequestEnded"
 
 

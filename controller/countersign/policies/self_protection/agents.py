@@ -11,6 +11,7 @@ from typing import Final
 
 from countersign.api.history import INSIDE_POLICY, get_history_namespace
 from countersign.api.names import GROUP, RBAC
+from countersign.api.types import GroupResource
 from countersign.kube.cel import (
     join_with_and,
     join_with_or,
@@ -58,6 +59,13 @@ different user.
 """
 _REMOVES_WEBHOOK: Final = "oldObject != null && oldObject.?webhooks.orValue([]).exists(old, object == null || !object.?webhooks.orValue([]).exists(new, new.name == old.name))"
 _ASK_SPONSOR: Final = "ask the person you work for to do it."
+
+
+def is_deletion_denied_to_agents(kind: GroupResource) -> bool:
+    """Whether the policy `NAME` lets no agent delete objects of this kind."""
+    if kind.group == "admissionregistration.k8s.io":
+        return kind.resource in _WEBHOOK_CONFIGURATIONS
+    return kind.group in (GROUP, "apiregistration.k8s.io", "flowcontrol.apiserver.k8s.io")
 
 
 def build_policies_restricting_agents(

@@ -3,6 +3,7 @@
 import asyncio
 from copy import deepcopy
 from datetime import timedelta
+from functools import partial
 
 from countersign.cli.cluster.kubectl import KubectlError
 from countersign.decision.request import Operation, Request
@@ -52,7 +53,7 @@ class HistoryHarness:
     def __init__(self, **settings):
         self.story = WebhookScenario()
         self.world = self.story.world
-        self.replica = self.story.add_replica(history=True, **settings)
+        self.replica = self.story.add_replica(**{"history": True, **settings})
         self.api = self.replica.api
         self.world.create("namespaces", STORE)
         binding = {
@@ -60,10 +61,10 @@ class HistoryHarness:
             "subjects": [{"namespace": "countersign"}],
         }
         self.world.put(f"/apis/rbac.authorization.k8s.io/v1/clusterrolebindings/{STORE}", binding)
-        [extension] = [each for each in self.replica.services.extensions if each.recorder]
+        extension = self.replica.services.extensions[0]
         self.recorder = extension.recorder
-        self.endpoint = extension.secret_paths["/history"].func.__self__
-        self.drain = extension.finish
+        self.endpoint = self.replica.services.writes
+        self.drain = extension.finish or partial(asyncio.sleep, 0)
         self.report_in_force()
 
     def report_in_force(self):

@@ -9,7 +9,7 @@ import pytest
 from countersign.api.types import Cluster, Meta, Namespace, RecordDeletions, Selector
 from countersign.decision.snapshot import Snapshot
 from countersign.features.undo.history import always
-from countersign.features.undo.history.always_scope import AlwaysScope, RecordedNamespaces
+from countersign.features.undo.history.always_scope import AlwaysScope, NamespaceSet
 from countersign.features.undo.history.approved_deletions import ApprovedDeletionScope
 from countersign.features.undo.history.cascades import Cascades
 from countersign.features.undo.history.entry import (
@@ -349,7 +349,7 @@ def test_environment_without_a_selector_covers_future_namespaces():
 
 
 def test_webhook_entry_gets_only_deletions_of_lasting_objects_in_its_namespaces():
-    entry = build_always_webhook(SITE, ["apps"], RecordedNamespaces(frozenset({"shop"})), "/")
+    entry = build_always_webhook(SITE, ["apps"], NamespaceSet(frozenset({"shop"})), "/")
     entry = adapt_to_bursts(entry, is_webhook_away=False)
     labels = {"kubernetes.io/metadata.name": "shop"}
     owned = {"metadata": {"labels": labels, "ownerReferences": [{"controller": True}]}}

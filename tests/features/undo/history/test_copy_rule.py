@@ -161,7 +161,7 @@ def exempt_own_object(harness):
     # Another replica answers, which knows of the creation only from the history.
     other = harness.story.add_replica(history=True)
     [extension] = [each for each in other.services.extensions if each.recorder]
-    harness.endpoint = extension.secret_paths["/history"].func.__self__
+    harness.endpoint = other.services.writes
     harness.drain = extension.finish
 
 

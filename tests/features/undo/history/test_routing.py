@@ -22,6 +22,7 @@ from countersign.decision.snapshot import Snapshot
 from countersign.features.undo.history.routing import is_sent_to_rules, is_sent_to_validate
 from countersign.features.undo.history.webhook_configuration import (
     ApprovedDeletionTargets,
+    build_agent_webhooks,
     build_history_webhooks,
     build_relabel_webhooks,
 )
@@ -137,14 +138,8 @@ def test_deletion_in_a_namespace_that_the_cache_lacks_is_not_left():
     ids=str,
 )
 def test_agents_write_reaches_one_entry_of_the_history(kind, operation):
-    entries = build_history_webhooks(
-        SITE,
-        split_identities_into_cel_shards(IDENTITIES).shards,
-        ["apps", "networking.k8s.io", "example.com"],
-        ApprovedDeletionTargets(),
-        path="/",
-        protects_from_people=False,
-    )
+    shards = split_identities_into_cel_shards(IDENTITIES).shards
+    entries = build_agent_webhooks(SITE, shards, ["apps", "networking.k8s.io", "example.com"], "/")
     configuration = SimpleNamespace(body={"webhooks": entries})
     old = None if operation == "CREATE" else build()
     new = None if operation == "DELETE" else build({"paused": True})
@@ -157,6 +152,7 @@ def test_agents_change_outwaits_a_stall_that_is_too_short_for_a_gap():
     shards = split_identities_into_cel_shards(IDENTITIES).shards
     arguments = (SITE, [*shards, *shards], ["apps"], ApprovedDeletionTargets())
     entries = build_history_webhooks(*arguments, path="/", protects_from_people=True)
+    entries += build_agent_webhooks(*arguments[:3], "/")
     timeouts = {entry["name"].partition(".")[0]: entry["timeoutSeconds"] for entry in entries}
     for name in ("agents", "writes"):
         assert timeouts[f"{name}-0"] == timeouts[f"{name}-1"] == 10
@@ -170,6 +166,7 @@ def test_no_entry_shows_the_secret_path_in_an_error():
     entries = build_history_webhooks(
         *arguments, path="/history/secret", protects_from_people=True, fail_open_deletions=approved
     )
+    entries += build_agent_webhooks(*arguments[:3], "/history/secret")
     by_name = {entry.pop("name").partition(".")[0]: entry for entry in entries}
     for name, entry in by_name.items():
         has_secret = "/history/secret" in str(entry["clientConfig"])

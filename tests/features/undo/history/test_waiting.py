@@ -7,10 +7,10 @@ from types import SimpleNamespace
 import httpx
 import pytest
 
+from countersign.api.history import READY_PATH
 from countersign.app.webhook_wiring import build_webhook_app
 from countersign.features.undo.history import copy_rule, waiting
 from countersign.features.undo.history.shares import SHARES, build_shares_config_map
-from countersign.features.undo.history.webhook_configuration import READY_PATH
 from countersign.kube.api import ApiError
 from tests.features.undo.history._always import create_crd, create_store
 from tests.features.undo.history._recorded import COLLECTOR, STORE, list_history_entries
@@ -218,18 +218,3 @@ def test_new_owner_of_anothers_object_is_denied_even_if_history_does_not_answer(
     review = harness.render_review("UPDATE", "configmaps", old, new, KIRO)
     assert asyncio.run(post(other, READY_PATH, review))["allowed"] is is_own
     assert other.api.writes() == []
-
-
-@pytest.mark.usefixtures("endless_waits")
-def test_update_that_begins_an_uninstallation_stores_no_verdict(harness, other):
-    """It gets here with `history.failurePolicy=Fail`."""
-    name = "sh.helm.release.v1.shop.v1"
-    labels = {"owner": "helm", "name": "shop", "status": "deployed"}
-    harness.create(name, "secrets", labels=labels, type="helm.sh/release.v1")
-    old = harness.world.get("secrets", name, namespace="payments")
-    new = {**old, "metadata": {**old["metadata"], "labels": labels | {"status": "uninstalling"}}}
-    review = harness.render_review("UPDATE", "secrets", old, new, KIRO)
-    assert asyncio.run(post(other, READY_PATH, review))["allowed"]
-    assert other.api.writes() == []
-    asyncio.run(post(harness.replica, harness.endpoint.get_path(), review))
-    assert harness.world.get("configmaps", "uninstallations", namespace=STORE)

@@ -15,13 +15,13 @@ from countersign.decision.snapshot import EnvironmentIndex, Snapshot
 _GRACE: Final = timedelta(seconds=10)
 
 
-class RecordedNamespaces(NamedTuple):
+class NamespaceSet(NamedTuple):
     names: frozenset[str]
     is_inverted: bool = False
-    """Whether all namespaces except `names` are recorded, instead of only `names`."""
+    """Whether it has all namespaces except `names`, instead of only `names`."""
 
     def select_others(self, names: frozenset[str]) -> frozenset[str]:
-        """Return those of the given namespaces whose deletions are not always recorded."""
+        """Return those of the given namespaces that are not in this set."""
         return names & self.names if self.is_inverted else names - self.names
 
 
@@ -38,10 +38,10 @@ class AlwaysScope:
     def __init__(self) -> None:
         self._until: dict[str, datetime] = {}
 
-    def update(self, snapshot: Snapshot, own_namespace: str, now: datetime) -> RecordedNamespaces:
+    def update(self, snapshot: Snapshot, own_namespace: str, now: datetime) -> NamespaceSet:
         recording = [each for each in snapshot.environments.values() if each.records_every_deletion]
         if not recording and not self._until:
-            return RecordedNamespaces(frozenset())
+            return NamespaceSet(frozenset())
         index = EnvironmentIndex(recording)
         for name, namespace in snapshot.namespaces.items():
             is_ending = namespace.meta.deleting and name in self._until
@@ -53,5 +53,5 @@ class AlwaysScope:
         for environment in recording:
             if environment.selector.is_empty:  # A new namespace then needs no update.
                 excluded = frozenset(environment.exclude) - names
-                return RecordedNamespaces(excluded | never, is_inverted=True)
-        return RecordedNamespaces(names - never)
+                return NamespaceSet(excluded | never, is_inverted=True)
+        return NamespaceSet(names - never)

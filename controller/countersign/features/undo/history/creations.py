@@ -8,11 +8,9 @@ from typing import Final
 
 from countersign.api.history import build_history_name_for_creation
 from countersign.api.protected_kinds import CREATOR_TRACKED_KINDS
-from countersign.api.types import Target
-from countersign.decision.own_work import get_creator
+from countersign.decision.own_work import names_requester_as_creator
 from countersign.decision.request import Request
 from countersign.kube.api import Api, ApiError, NotFoundError
-from countersign.kube.document import get_string_map
 
 _READ_TIMEOUT: Final = 1.0
 _MAX_REMEMBERED: Final = 20_000
@@ -39,14 +37,8 @@ class CreationLookup:
 
     async def is_requester_creator(self, request: Request) -> bool:
         """Whether the requester created the request's old object. Raises ApiError."""
-        if request.kind in CREATOR_TRACKED_KINDS:
-            labels = get_string_map(request.old_object, "metadata", "labels")
-            annotations = get_string_map(request.old_object, "metadata", "annotations")
-            target = Target(
-                request.group, "", request.resource, request.target_name, request.namespace
-            )
-            if get_creator(target, labels, annotations) == request.user.username:
-                return True
+        if request.kind in CREATOR_TRACKED_KINDS and names_requester_as_creator(request):
+            return True
         return await self.has_created(request.user.username, request.target_uid)
 
     async def has_created(self, username: str, uid: str) -> bool:

@@ -10,6 +10,7 @@ from countersign.agent_rules.rule import build_cel_variables_for_request
 from countersign.api.ephemeral import is_ephemeral_object
 from countersign.api.protected_kinds import NAMESPACES, SECRETS
 from countersign.api.types import ProtectedEnvironment
+from countersign.decision.coverage import find_environments_of_place
 from countersign.decision.request import Operation, Request
 from countersign.decision.snapshot import Snapshot
 from countersign.features.undo.history.entry import WHOLE_OBJECT, ObjectLocation
@@ -44,9 +45,7 @@ def locate_object(request: Request) -> ObjectLocation:
 
 def find_environments(place: ObjectLocation, snapshot: Snapshot) -> Sequence[ProtectedEnvironment]:
     """The environments whose settings say for how long changes to this object are recorded."""
-    if namespace := snapshot.namespaces.get(place.effective_namespace):
-        return snapshot.covering.find_for_namespace(place.effective_namespace, namespace.labels)
-    return (snapshot.default_environment,) if snapshot.default_environment else ()
+    return find_environments_of_place(place.effective_namespace, snapshot)
 
 
 def identify_destroyed_part(request: Request) -> str:

@@ -206,15 +206,7 @@ class HistoryEntry(NamedTuple):
 
     @property
     def author(self) -> str:
-        """The name of the agent that made the change, or the username of any other requester.
-
-        It is "" for the built-in controllers.
-        """
-        if self.agents:
-            return self.agents[0]
-        if self.username in CONTROLLERS:
-            return ""
-        return self.username
+        return name_author(self.agents, self.username)
 
     @property
     def is_by_kubernetes(self) -> bool:
@@ -271,6 +263,16 @@ class HistoryEntry(NamedTuple):
             "labels": labels,
             "annotations": {HEADER_KEY: render_canonical_json(self.render_header_annotation())},
         }
+
+
+def name_author(agents: tuple[str, ...], username: str) -> str:
+    """The name of the agent that made a change, or the username of any other requester.
+
+    It is "" for the built-in controllers.
+    """
+    if agents:
+        return agents[0]
+    return "" if username in CONTROLLERS else username
 
 
 def parse_history_entry(config_map: JsonObject) -> HistoryEntry | None:

@@ -1,29 +1,14 @@
-"""Answers the reviews at /ready-to-copy, which allows a deletion only once its copy is stored.
-
-The API server sends such a deletion to /history and to this route at once, perhaps to different
-replicas. This call fails closed, so its path has no secret, and any pod can post to it. It
-therefore writes no entry, and logs nothing.
-
-It runs the code of /history with a writer that only waits. So it knows which deletions get no
-entry, and gives the same denials without waiting.
-"""
+"""Waits at /ready-to-copy until /history, on any replica, has stored a deletion's copy (writes.py)."""
 
 import asyncio
 import math
 from contextlib import suppress
 from datetime import timedelta
 from http import HTTPStatus
-from typing import Final, override
+from typing import Final
 
-from countersign.decision.denial import deny_on_internal_error
-from countersign.decision.request import Operation, Request
-from countersign.decision.response import AdmissionAnswer, Reason
-from countersign.features.undo.history.copy_rule import NEW_OWNER, deny_without_copy
-from countersign.features.undo.history.destruction import gains_owner
 from countersign.features.undo.history.drafts import Draft
-from countersign.features.undo.history.endpoint import HistoryEndpoint
 from countersign.features.undo.history.entry_writer import HistoryEntryWriter, HistoryWriteFailure
-from countersign.features.undo.history.routing import is_sent_to_rules
 from countersign.features.undo.history.storage import (
     build_secret_for_entry_body,
     is_permanent_write_error,
@@ -40,35 +25,6 @@ _ETCD_CHECK_INTERVAL: Final = 2.0
 _CLOCK_DIFFERENCE: Final = timedelta(seconds=10)
 """By how much the times may differ at which two replicas get the same deletion."""
 _EXISTING_CONFIG_MAP: Final = "kube-root-ca.crt"
-
-
-class WaitingEndpoint(HistoryEndpoint):
-    """The endpoint of /ready-to-copy. Its recorder and its rule must write with a `CopyWaiter`."""
-
-    _notes_attempts = False
-
-    @override
-    async def _answer(self, request: Request) -> AdmissionAnswer:
-        if not self.get_path():
-            return deny_on_internal_error("the history cannot record this change for undo now.")
-        if request.operation is Operation.DELETE:
-            return await super()._answer(request)
-        # Other writes wait for no copy. But no copy can undo a new owner, so its denial must not
-        # depend on /history. /rules fails closed too, and has a message of its own.
-        snapshot = self._dependencies.state.snapshot()
-        if (
-            gains_owner(request)
-            and not is_sent_to_rules(request, snapshot)
-            and await self._recorder.needs_copy(request, snapshot)
-        ):
-            return deny_without_copy(request, snapshot, NEW_OWNER)
-        return AdmissionAnswer(allowed=True, reason=Reason.NOT_GUARDED)
-
-    @override
-    def _log_denial(
-        self, request: Request, answer: AdmissionAnswer, started: float
-    ) -> AdmissionAnswer:
-        return answer  # /history logs it.
 
 
 class CopyWaiter:

@@ -19,8 +19,12 @@ from countersign.api import protection_levels
 from countersign.api.built_in_groups import BUILT_IN_GROUPS
 from countersign.api.deletion_triggers import ARGO_CD_TRACKING_ID
 from countersign.api.ephemeral import RECORDED_CORE_RESOURCES, RECREATED_BY_CONTROLLERS
-from countersign.api.helm import RELEASE_NAME_ANNOTATION
-from countersign.api.history import NAME, UNSEEN_GROUPS, get_history_namespace
+from countersign.api.helm import (
+    HOOK_ANNOTATION,
+    RELEASE_NAME_ANNOTATION,
+    RELEASE_NAMESPACE_ANNOTATION,
+)
+from countersign.api.history import NAME, READY_PATH, UNSEEN_GROUPS, get_history_namespace
 from countersign.api.names import (
     ANNOTATION_DISCARD,
     ANNOTATION_ENVIRONMENTS,
@@ -34,7 +38,7 @@ from countersign.api.names import (
 from countersign.api.protected_kinds import CRDS
 from countersign.api.types import Mode, ProtectedEnvironment, ProtectFrom
 from countersign.decision.snapshot import EnvironmentIndex, Snapshot
-from countersign.features.undo.history.always_scope import RecordedNamespaces
+from countersign.features.undo.history.always_scope import NamespaceSet
 from countersign.features.undo.history.entry import HEADER_KEY
 from countersign.features.undo.history.kinds import COPIED_IN_KUBE_SYSTEM, is_custom_resource_group
 from countersign.kube.cel import (
@@ -71,21 +75,18 @@ from countersign.policies.webhooks.destructive_requests import (
 from countersign.policies.webhooks.entry import exclude_agents
 from countersign.policies.webhooks.non_agents import PROTECTED_FROM_PEOPLE
 
-PATH: Final = "/history"
 ALWAYS_PATH: Final = "/deletions"
 ALWAYS_CLUSTER_PATH: Final = "/cluster-deletions"
 """During an upgrade, the previous operator's entries still post here. Remove it in the next release."""
 OPERATORS_PATH: Final = "/operator-deletions"
 """The path for the deletions of operator_scope.py, whose headers get the key `besideApproval`."""
-READY_PATH: Final = "/ready-to-copy"
-"""The path at which the webhook waits until PATH has stored the copy. It has no secret."""
 _NAMESPACE_NAME_LABEL: Final = "kubernetes.io/metadata.name"
 _SCALES: Final = ResourceRule(
     "apps", ["deployments/scale", "replicasets/scale", "statefulsets/scale"], ["UPDATE"]
 )
 _PORT_FORWARDS: Final = ResourceRule("", ["pods/portforward"], ["CONNECT"])
 UNRECORDED_POD_SUBRESOURCES: Final = ("attach", "ephemeralcontainers", "eviction", "exec", "resize")
-"""/history gets these only so that follow_up.py can deny them.
+"""/history gets these only so that webhook/follow_up.py can deny them.
 
 /rules records each `exec` and `attach` that it allows (routing.py).
 """
@@ -126,6 +127,18 @@ _IS_NAMESPACE_WITHOUT_RELEASE: Final = join_with_and(
     'request.resource.group == "" && request.resource.resource == "namespaces"',
     f"!oldObject.metadata.?annotations[{quote_string(RELEASE_NAME_ANNOTATION)}].hasValue()",
 )
+_IS_PART_OF_UNINSTALLATION: Final = f"""\
+request.operation == "UPDATE"
+? object.metadata.name.startsWith("sh.helm.release.v1.")
+  && object.metadata.?labels.status.orValue("") == "uninstalling"
+: oldObject != null && oldObject.metadata.?annotations["{RELEASE_NAME_ANNOTATION}"].hasValue()
+  || (oldObject != null ? oldObject : object).?metadata.annotations["{HOOK_ANNOTATION}"]
+    .orValue("").lowerAscii().contains("pre-delete")"""
+"""Helm's record, the deletion of a release's object, and a pre-delete hook (decision/helm.py)."""
+_HOME_OF_RELEASE: Final = (
+    f'(oldObject != null ? oldObject : object).?metadata.annotations["{RELEASE_NAMESPACE_ANNOTATION}"]'
+    '.orValue(request.?namespace.orValue(""))'
+)
 _WRITES: Final = ("CREATE", "UPDATE")
 # Seconds.
 _DELETION_TIMEOUT: Final = 5
@@ -156,17 +169,6 @@ class ApprovedDeletionTargets:
 _NO_DELETIONS: Final = ApprovedDeletionTargets()
 
 
-def build_history_webhook_url_path(
-    snapshot: Snapshot, own_namespace: str, route: str = PATH
-) -> str:
-    """The URL path of the history webhook. It contains the UID of the history's namespace.
-
-    So a pod without permissions in the cluster cannot post forged changes.
-    """
-    store = snapshot.namespaces.get(get_history_namespace(own_namespace))
-    return f"{route}/{store.meta.uid}" if store else ""
-
-
 def build_history_webhook_configuration(
     cluster_config: ClusterConfig, owner_uid: str, webhooks: Sequence[Json]
 ) -> Json:
@@ -185,26 +187,18 @@ def build_history_webhook_configuration(
     }
 
 
-def build_history_webhooks(
+def build_agent_webhooks(
     cluster_config: ClusterConfig,
     agent_shards: Sequence[AgentShard],
     api_groups: Collection[str],
-    approved_deletions: ApprovedDeletionTargets,
-    *,
     path: str,
-    protects_from_people: bool,
-    fail_open_deletions: ApprovedDeletionTargets = _NO_DELETIONS,
 ) -> list[Json]:
-    """Build the webhook entries that send changes to the history.
-
-    The deletions in `approved_deletions` wait until they are recorded; those in
-    `fail_open_deletions` proceed if recording fails.
+    """Build the webhook entries for agents' writes. Follow-up denials need them without the history.
 
     The rules list `api_groups`, since a wildcard would make the API server evaluate our conditions
     for every Lease, Event and access review.
     """
     groups = sorted({*api_groups} - UNSEEN_GROUPS)
-    scales = [_SCALES.render(), *_build_custom_resource_scale_rules(groups)]
     entries = []
     for index, shard in enumerate(agent_shards):
         entries.append(
@@ -225,7 +219,31 @@ def build_history_webhooks(
             )
         )
     # The timeout must outlast any stall that leaves no gap, or a change would be lost unnoticed.
-    entries = [entry | {"timeoutSeconds": BURST_TIMEOUT} for entry in entries]
+    client_config = build_client_config(cluster_config, path)
+    return [
+        entry | {"clientConfig": client_config, "timeoutSeconds": BURST_TIMEOUT}
+        for entry in entries
+    ]
+
+
+def build_history_webhooks(
+    cluster_config: ClusterConfig,
+    agent_shards: Sequence[AgentShard],
+    api_groups: Collection[str],
+    approved_deletions: ApprovedDeletionTargets,
+    *,
+    path: str,
+    protects_from_people: bool,
+    fail_open_deletions: ApprovedDeletionTargets = _NO_DELETIONS,
+) -> list[Json]:
+    """Build the webhook entries that send people's changes and approved deletions to the history.
+
+    The deletions in `approved_deletions` wait until they are recorded; those in
+    `fail_open_deletions` proceed if recording fails.
+    """
+    groups = sorted({*api_groups} - UNSEEN_GROUPS)
+    scales = [_SCALES.render(), *_build_custom_resource_scale_rules(groups)]
+    entries = []
     no_agent = [negate(agent_shards[0].match_cel)] if len(agent_shards) == 1 else []
     if protects_from_people:
         protected_selector = _build_label_selector(
@@ -309,75 +327,106 @@ def build_outage_webhooks(
     snapshot: Snapshot,
     *,
     denies_all_writes: bool,
+    has_history: bool = True,
 ) -> list[Json]:
-    """Build the entries that let agents' deletions pass only once their copies are stored.
+    """Build the entries that let some writes of agents pass only once PATH has answered them.
 
-    They also select an update that adds an owner, with which Kubernetes may delete the object.
+    `outage` selects the deletions that need a copy, and updates that add an owner, with which
+    Kubernetes may delete the object. It also selects the parts of a Helm uninstallation. `releases`
+    selects those parts in all other namespaces, so that no write waits twice.
+
     `denies_all_writes` is `history.failurePolicy=Fail`.
     """
     groups = sorted({*api_groups} - UNSEEN_GROUPS)
     ours = {cluster_config.namespace, get_history_namespace(cluster_config.namespace)}
-    conditions = []
-    if denies_all_writes:
-        rules = [*_build_deletion_rules(groups), *_build_write_rules(groups)]
-        selector = _build_label_selector(_NAMESPACE_NAME_LABEL, ours, "NotIn")
-    else:
-        copying = [
-            environment
-            for environment in snapshot.environments.values()
-            if environment.mode is Mode.ENFORCE and environment.keep_deleted
-        ]
-        scope = "*" if snapshot.default_environment in copying else "Namespaced"
-        rules = _build_deletion_rules(groups, scope)
-        selector = _select_covered_namespaces(copying, snapshot, ours)
-        conditions = [negate(join_with_or(_IS_DRY_RUN, _IS_TERMINATING, _IS_RECREATED))]
-        # Gardener does not hibernate a cluster in which these updates fail closed.
-        if not cluster_config.may_hibernate:
-            rules = [rule | {"operations": ["DELETE", "UPDATE"]} for rule in rules]
-            is_deletion = build_operation_in_cel("DELETE")
-            conditions.append(join_with_or(is_deletion, GAINS_OWNER_BY_AGENT.cel))
-        if cluster_config.history_omits_secrets:
-            conditions.append(
-                'request.resource.group != "" || request.resource.resource != "secrets"'
+
+    def build(name: str, rules: list[Json], where: NamespaceSet, *conditions: str) -> list[Json]:
+        names = where.names | ours if where.is_inverted else where.names - ours
+        operator = "NotIn" if where.is_inverted else "In"
+        entries = [
+            _build_history_webhook(
+                cluster_config,
+                f"{name}-{index}",
+                rules,
+                shard.match_except_controllers_cel,
+                *conditions,
+                namespaceSelector=_build_label_selector(_NAMESPACE_NAME_LABEL, names, operator),
             )
-    if not selector:
+            for index, shard in enumerate(agent_shards)
+        ]
+        return [_make_wait_for_copy(cluster_config, entry) for entry in entries if names]
+
+    if denies_all_writes and has_history:
+        rules = [*_build_outage_rules(groups, ["DELETE"]), *_build_write_rules(groups)]
+        return build("outage", rules, NamespaceSet(frozenset(), is_inverted=True))
+    enforcing = [each for each in snapshot.environments.values() if each.mode is Mode.ENFORCE]
+    if not enforcing:
         return []
-    entries = [
-        _build_history_webhook(
-            cluster_config,
-            f"outage-{index}",
-            rules,
-            shard.match_except_controllers_cel,
-            *conditions,
-            namespaceSelector=selector,
-        )
-        for index, shard in enumerate(agent_shards)
+    copying = [each for each in enforcing if has_history and each.keep_deleted]
+    copied = _select_covered_namespaces(copying, snapshot)
+    copies_cluster_objects = snapshot.default_environment in copying
+    # Gardener does not hibernate a cluster in which creations or updates fail closed.
+    operations = ["DELETE"] if cluster_config.may_hibernate else [*_WRITES, "DELETE"]
+    is_transient = join_with_and("oldObject != null", join_with_or(_IS_TERMINATING, _IS_RECREATED))
+    is_lasting = negate(join_with_or(_IS_DRY_RUN, is_transient))
+    return [
+        *build(
+            "outage",
+            _build_outage_rules(groups, operations, with_cluster_scope=copies_cluster_objects),
+            copied,
+            is_lasting,
+            join_with_or(_build_needs_copy_cel(cluster_config), f"({_IS_PART_OF_UNINSTALLATION})"),
+        ),
+        *build(
+            "releases",
+            _build_outage_rules(groups, operations, with_cluster_scope=not copies_cluster_objects),
+            NamespaceSet(copied.names, not copied.is_inverted),
+            is_lasting,
+            _IS_PART_OF_UNINSTALLATION,
+            _build_is_home_in_cel(_select_covered_namespaces(enforcing, snapshot)),
+        ),
     ]
-    return [_make_wait_for_copy(cluster_config, entry) for entry in entries]
+
+
+def _build_needs_copy_cel(cluster_config: ClusterConfig) -> str:
+    gains_owner = join_with_and(build_operation_in_cel("UPDATE"), GAINS_OWNER_BY_AGENT.cel)
+    destroys = join_with_or(build_operation_in_cel("DELETE"), gains_owner)
+    if not cluster_config.history_omits_secrets:
+        return destroys
+    is_other_kind = 'request.resource.group != "" || request.resource.resource != "secrets"'
+    return join_with_and(destroys, is_other_kind)
+
+
+def _build_is_home_in_cel(namespaces: NamespaceSet) -> str:
+    """CEL: the object's release is in one of the namespaces, or they are too many to list."""
+    is_listed = f"{_HOME_OF_RELEASE} in {quote_string_list(sorted(namespaces.names))}"
+    if len(is_listed) > MAX_EXPRESSION_LENGTH:
+        return TRUE
+    return negate(is_listed) if namespaces.is_inverted else is_listed
 
 
 def _select_covered_namespaces(
-    environments: Sequence[ProtectedEnvironment], snapshot: Snapshot, ours: set[str]
-) -> Json:
-    """Return a selector for these environments' namespaces except `ours`, or {} if there are none."""
+    environments: Sequence[ProtectedEnvironment], snapshot: Snapshot
+) -> NamespaceSet:
     index = EnvironmentIndex(environments)
-    names = {
+    names = frozenset(
         name
         for name, namespace in snapshot.namespaces.items()
         if index.find_for_namespace(name, namespace.labels)
-    }
+    )
     for environment in environments:
         if environment.selector.is_empty:  # A new namespace then needs no update.
-            excluded = set(environment.exclude) - names
-            return _build_label_selector(_NAMESPACE_NAME_LABEL, excluded | ours, "NotIn")
-    names -= ours
-    return _build_label_selector(_NAMESPACE_NAME_LABEL, names) if names else {}
+            return NamespaceSet(frozenset(environment.exclude) - names, is_inverted=True)
+    return NamespaceSet(names)
 
 
-def _build_deletion_rules(api_groups: Sequence[str], scope: str = "*") -> list[Json]:
+def _build_outage_rules(
+    api_groups: Sequence[str], operations: Sequence[str], *, with_cluster_scope: bool = True
+) -> list[Json]:
     # An agent's deletion of a namespace needs the webhook anyway, for /validate.
     core = [each for each in RECORDED_CORE_RESOURCES if each != "namespaces"]
-    return _build_webhook_rules(core, api_groups, ["DELETE"], scope)
+    scope = "*" if with_cluster_scope else "Namespaced"
+    return _build_webhook_rules(core, api_groups, operations, scope)
 
 
 def _build_write_rules(api_groups: Sequence[str]) -> list[Json]:
@@ -462,7 +511,7 @@ def _build_approved_deletion_webhooks(
 def build_always_webhook(
     cluster_config: ClusterConfig,
     api_groups: Collection[str],
-    namespaces: RecordedNamespaces,
+    namespaces: NamespaceSet,
     path: str,
 ) -> Json:
     """Build the webhook entry for `recordDeletions: Always`.
@@ -501,7 +550,7 @@ def build_operators_webhook(
     cluster_config: ClusterConfig, api_groups: Collection[str], names: frozenset[str], path: str
 ) -> Json:
     """Build the webhook entry for operator_scope.py: like `always`, for ServiceAccounts only."""
-    entry = build_always_webhook(cluster_config, api_groups, RecordedNamespaces(names), path)
+    entry = build_always_webhook(cluster_config, api_groups, NamespaceSet(names), path)
     is_service_account = build_named_match_condition(
         "a-service-account", 'request.userInfo.username.startsWith("system:serviceaccount:")'
     )
@@ -576,7 +625,7 @@ def _build_kube_system_webhook(cluster_config: ClusterConfig, client_config: Jso
         resource, _, group = kind.partition(".")
         rules.append(ResourceRule(group, [resource], ["DELETE"], "Namespaced").render())
     home = (
-        'oldObject.metadata.?annotations["meta.helm.sh/release-namespace"].orValue("kube-system")'
+        f'oldObject.metadata.?annotations["{RELEASE_NAMESPACE_ANNOTATION}"].orValue("kube-system")'
     )
     return _build_history_webhook(
         cluster_config,

@@ -19,10 +19,10 @@ from countersign.features.undo.history.webhook_configuration import (
     OPERATORS_PATH,
     ApprovedDeletionTargets,
     adapt_to_bursts,
+    build_agent_webhooks,
     build_always_cluster_webhooks,
     build_always_webhook,
     build_history_webhook_configuration,
-    build_history_webhook_url_path,
     build_history_webhooks,
     build_operators_webhook,
     build_outage_webhooks,
@@ -36,6 +36,7 @@ from countersign.kube.document import Json, JsonObject, get_list, get_name, get_
 from countersign.kube.errors import CannotDecideError
 from countersign.kube.owner import ChartRole
 from countersign.policies.objects import ClusterConfig, get_collection_path
+from countersign.policies.secret_paths import build_secret_path
 from countersign.policies.shards import AgentShard, split_identities_into_cel_shards
 
 _ROOT: Final = get_collection_path("ValidatingWebhookConfiguration")
@@ -145,7 +146,7 @@ class HistoryWebhookReconciler:
         )
         api_groups = await self._discover_api_groups(records, now)
         shards = self._split_agents_into_shards(snapshot, cluster_config)
-        path = build_history_webhook_url_path(snapshot, cluster_config.namespace)
+        path = build_secret_path(snapshot, cluster_config.namespace)
         if not path:
             self._fault = (
                 f"the namespace {get_history_namespace(cluster_config.namespace)} is missing: "
@@ -154,7 +155,7 @@ class HistoryWebhookReconciler:
             self._covered_since = {}
             raise CannotDecideError(self._fault)
 
-        webhooks: list[Json] = []
+        webhooks = build_agent_webhooks(cluster_config, shards, api_groups, path)
         if self._enabled:
             webhooks += build_history_webhooks(
                 cluster_config,
@@ -167,13 +168,14 @@ class HistoryWebhookReconciler:
             )
             environments = tuple(snapshot.environments.values())
             webhooks += build_relabel_webhooks(cluster_config, shards, environments, path)
-            webhooks += build_outage_webhooks(
-                cluster_config,
-                shards,
-                api_groups,
-                snapshot,
-                denies_all_writes=self._agents_failure_policy == "Fail",
-            )
+        webhooks += build_outage_webhooks(
+            cluster_config,
+            shards,
+            api_groups,
+            snapshot,
+            denies_all_writes=self._agents_failure_policy == "Fail",
+            has_history=self._enabled,
+        )
         webhooks += self._build_always_webhooks(
             snapshot, cluster_config, api_groups, beside_approvals, now
         )
@@ -244,16 +246,16 @@ class HistoryWebhookReconciler:
             return []
         webhooks = []
         if recorded.names:
-            path = build_history_webhook_url_path(snapshot, own_namespace, ALWAYS_PATH)
+            path = build_secret_path(snapshot, own_namespace, ALWAYS_PATH)
             webhooks.append(build_always_webhook(cluster_config, groups, recorded, path))
         if names := recorded.select_others(
             beside_approvals - list_unrecorded_namespaces(own_namespace)
         ):
-            path = build_history_webhook_url_path(snapshot, own_namespace, OPERATORS_PATH)
+            path = build_secret_path(snapshot, own_namespace, OPERATORS_PATH)
             webhooks.append(build_operators_webhook(cluster_config, groups, names, path))
         default = snapshot.default_environment
         if default and default.records_every_deletion:
-            path = build_history_webhook_url_path(snapshot, own_namespace, ALWAYS_PATH)
+            path = build_secret_path(snapshot, own_namespace, ALWAYS_PATH)
             webhooks += build_always_cluster_webhooks(cluster_config, groups, path)
         is_away = self._get_unanswered_seconds() >= _OUTAGE_TOLERATED
         return [adapt_to_bursts(entry, is_webhook_away=is_away) for entry in webhooks]

@@ -16,6 +16,9 @@ from tests.support.replicas import get_change_request_name
 from tests.webhook._reviews import set_owner_reference
 from tests.webhook._workloads import create_dependent, create_object, request_deletion
 
+ONLY_WITH_HISTORY = pytest.mark.parametrize("harness", [True], indirect=True)
+"""Only the history knows who created a ConfigMap or a Job."""
+
 
 @pytest.fixture
 def waits(harness):
@@ -61,6 +64,7 @@ def test_recorded_workaround_attempts_are_capped_and_exclude_dry_runs(harness, w
 
 
 @pytest.mark.usefixtures("waits")
+@ONLY_WITH_HISTORY
 def test_own_objects_and_helm_records_can_still_be_deleted_after_a_denial(harness):
     harness.create("mine", by=KIRO)
     harness.create("record", labels={"owner": "helm"})
@@ -215,6 +219,7 @@ def test_owned_object_can_be_deleted_only_if_its_controller_replaces_it(
 
 
 @pytest.mark.usefixtures("waits")
+@ONLY_WITH_HISTORY
 def test_agent_can_delete_the_pod_of_its_own_job(harness):
     harness.send_review("CREATE", "jobs", None, {"metadata": {"name": "mine", "uid": "mine"}})
     assert harness.send_review(

@@ -1,18 +1,26 @@
 """An agent's `helm uninstall` deletes all of a release or nothing, whichever replica answers."""
 
 import asyncio
+import re
+import threading
+import time
 from copy import deepcopy
+from dataclasses import replace
+from functools import partial
 
 import pytest
 import yaml
 
 from countersign.api.helm import build_release_annotations
 from countersign.api.names import ANNOTATION_WITHDRAWN
+from countersign.features.undo.history.shares import SHARES, build_shares_config_map
+from countersign.http.admission_review import decode_admission_review
 from countersign.kube.api import ApiError
+from countersign.kube.document import parse_json
 from countersign.presentation.batches import describe_batch
 from countersign.presentation.facts import list_key_facts_for_reviewer
 from countersign.presentation.request_view import parse_change_request_view
-from countersign.webhook import uninstallations
+from countersign.webhook import uninstallation_verdicts, uninstallations
 from tests.features.undo.cli._history import build_helm_revision
 from tests.features.undo.history._recorded import STORE, HistoryHarness
 from tests.operator._rounds import reconcile_requests
@@ -24,7 +32,16 @@ from tests.support.write_access import PRODUCTION, require_access
 from tests.webhook._emergency import start_lockdown
 from tests.webhook._workloads import build_creator_metadata, create_object, request_deletion
 
-KINDS = {"configmaps": "ConfigMap", "deployments": "Deployment", "secrets": "Secret"}
+KINDS = {
+    "configmaps": ("v1", "ConfigMap"),
+    "deployments": ("apps/v1", "Deployment"),
+    "jobs": ("batch/v1", "Job"),
+    "secrets": ("v1", "Secret"),
+    "validatingwebhookconfigurations": (
+        "admissionregistration.k8s.io/v1",
+        "ValidatingWebhookConfiguration",
+    ),
+}
 ALICE = "alice@example.com"
 
 
@@ -36,32 +53,64 @@ class Release:
         self.name = name
         self.objects, self.manifest, self.hooks = [], [], []
         self.first = harness.endpoint
-        self.replica = harness.story.add_replica(history=True)
-        [extension] = [each for each in self.replica.services.extensions if each.recorder]
-        self.second = extension.secret_paths["/history"].func.__self__
-        served = [{"name": each, "kind": kind, "namespaced": True} for each, kind in KINDS.items()]
-        for root in ("/api/v1", "/apis/apps/v1"):
-            self.world.put(root, {"resources": served})
+        self.settings = harness.replica.services.context.settings
+        self.replica = harness.story.add_replica(
+            history=self.settings.history, history_secrets=self.settings.history_secrets
+        )
+        self.second = self.replica.services.writes
+        for version, _ in KINDS.values():
+            served = [
+                {"name": plural, "kind": kind, "namespaced": True}
+                for plural, (of, kind) in KINDS.items()
+                if of == version
+            ]
+            self.world.put(
+                "/api/v1" if version == "v1" else f"/apis/{version}", {"resources": served}
+            )
+        self.permit({"resources": ["*"]})
+        self.is_record_own = False
         self.story.update_spec("protectedenvironments", "default", ownWork="24h")
+        harness.report_in_force()
+
+    def permit(self, *rules):
+        """Sets all that RBAC lets the agent do. A rule is for all groups, and by default all verbs."""
+        root = "/apis/rbac.authorization.k8s.io/v1"
+        rules = [{"apiGroups": ["*"], "verbs": ["*"]} | rule for rule in rules]
+        self.world.put(f"{root}/clusterroles/kiro", {"rules": rules})
+        role = {"kind": "ClusterRole", "name": "kiro"}
+        binding = {"roleRef": role, "subjects": [{"kind": "User", "name": KIRO}]}
+        self.world.put(f"{root}/clusterrolebindings/kiro", binding)
 
     def add(self, plural, name, *, is_own=False, namespace="payments", **annotations):
         marks = build_creator_metadata(KIRO_USER) if is_own else {"annotations": {}}
         marks["annotations"] |= build_release_annotations(f"payments/{self.name}")
-        made = self.world.create(plural, name, namespace=namespace, spec={}, **marks)
+        marks |= {"data": {"key": "dmFsdWU="}} if plural == "secrets" else {"spec": {}}
+        made = self.world.create(plural, name, namespace=namespace, **marks)
         if is_own:
             self.harness.send_review("CREATE", plural, None, made, namespace=namespace)
-        version = "apps/v1" if plural == "deployments" else "v1"
+        version, kind = KINDS[plural]
         metadata = {"name": name, "namespace": namespace, "annotations": annotations}
-        self.manifest.append({"apiVersion": version, "kind": KINDS[plural], "metadata": metadata})
+        self.manifest.append({"apiVersion": version, "kind": kind, "metadata": metadata})
         if not annotations:
             self.objects.append((plural, name, namespace))
         return self
 
     def build_record(self, status, revision=1):
         manifest = yaml.safe_dump_all(self.manifest)
-        hooks = [{"name": name, "events": ["pre-delete"]} for name in self.hooks]
+        hooks = [
+            {
+                "name": name,
+                "events": ["pre-delete"],
+                "manifest": f"{{apiVersion: batch/v1, kind: Job, metadata: {{name: '{name}'}}}}",
+            }
+            for name in self.hooks
+        ]
         record = build_helm_revision(revision, status, self.name, manifest=manifest, hooks=hooks)
-        record["metadata"] |= {"uid": "record", "namespace": "payments"}
+        record["metadata"] |= {"uid": f"record-{self.name}", "namespace": "payments"}
+        if self.is_record_own:
+            marks = build_creator_metadata(KIRO_USER)
+            record["metadata"]["labels"] |= marks["labels"]
+            record["metadata"]["annotations"] = marks["annotations"]
         return record
 
     def begin(self, status="deployed"):
@@ -75,17 +124,21 @@ class Release:
         finally:
             self.harness.endpoint = self.first
 
-    def create_hook(self, name, **metadata):
-        metadata |= {"name": name, "uid": name, "annotations": {"helm.sh/hook": "pre-delete"}}
-        return self.send_to_other_replica("CREATE", "jobs", None, {"metadata": metadata})
+    def create_hook(self, name, plural="jobs", events="pre-delete", within="payments", **metadata):
+        metadata |= {"name": name, "uid": name, "annotations": {"helm.sh/hook": events}}
+        new = {"metadata": metadata}
+        return self.send_to_other_replica("CREATE", plural, None, new, namespace=within)
 
     def may_delete(self, plural, name, namespace="payments"):
         live = self.world.get(plural, name, namespace=namespace)
         answer = self.send_to_other_replica("DELETE", plural, live, None, namespace=namespace)
-        if plural != "deployments":
-            return answer["allowed"]
-        decision = request_deletion(self.story, plural, name, within=namespace)
-        return answer["allowed"] and decision.allowed
+        request = self.world.build_deletion_request(KIRO_USER, plural, name, namespace=namespace)
+        request = replace(request, options={"propagationPolicy": "Background"})
+        if plural == "deployments":
+            return self.story.main.ask(request).allowed and answer["allowed"]
+        if plural == "secrets" and not self.settings.history_secrets:
+            return self.replica.ask(request, rules=True).allowed and answer["allowed"]
+        return answer["allowed"]
 
     def uninstall(self):
         """Returns "gone" or "whole", and fails for anything between. It deletes nothing."""
@@ -390,12 +443,314 @@ def test_expired_verdicts_are_removed(shop):
     assert len(shop.world.get("configmaps", "uninstallations", namespace=STORE)["data"]) == 1
 
 
-def test_oversized_record_is_not_read_but_the_stop_still_applies(harness):
-    release = Release(harness).add("configmaps", "settings")
+def set_audit_mode(harness):
+    harness.story.update_spec("protectedenvironments", "default", mode="Audit")
+
+
+def make_too_large(release, _monkeypatch):
     release.manifest[0]["data"] = {"padding": "x" * 9 * 2**20}
+
+
+def make_too_slow(release, monkeypatch):
+    async def hang(*_, **__):
+        await asyncio.Event().wait()
+
+    monkeypatch.setattr(uninstallations, "_SECONDS_TO_JUDGE", 0.5)
+    monkeypatch.setattr(release.harness.replica.live, "read_target", hang, raising=False)
+
+
+def take_permission(release, _monkeypatch):
+    release.permit({"resources": ["secrets", "jobs"]})
+
+
+def break_reads(release, _monkeypatch):
+    release.harness.api.failing["GET", "/api/v1"] = ApiError(500, "broken")
+
+
+@pytest.fixture
+def preview(harness):
+    """A release that needs no approval."""
+    release = Release(harness).add("configmaps", "settings")
+    release.hooks = ["backup"]
+    return release
+
+
+@pytest.mark.parametrize("hinder", [make_too_large, make_too_slow, take_permission, break_reads])
+def test_release_that_cannot_be_cleared_stays_whole_except_in_audit_mode(
+    preview, hinder, monkeypatch
+):
+    hinder(preview, monkeypatch)
+    assert preview.uninstall() == "whole"
+    assert not preview.create_hook("backup", events="pre-install,pre-delete")["allowed"]
+    set_audit_mode(preview.harness)
+    assert preview.uninstall() == "gone"
+
+
+def test_denial_of_an_unread_release_outlasts_helms_deletions(preview):
+    make_too_large(preview, None)
+    assert "A person must uninstall this release" in preview.begin()["warnings"][0]
+    preview.story.wait(15 * MINUTE)
+    assert not preview.may_delete("configmaps", "settings")
+
+
+def delay_reading(_release, monkeypatch):
+    monkeypatch.setattr(uninstallations, "_SECONDS_TO_JUDGE", 0.5)
+    monkeypatch.setattr(uninstallations, "read_uninstall_plan", lambda *_: time.sleep(0.6))
+
+
+@pytest.mark.parametrize("hinder", [make_too_slow, delay_reading, take_permission, break_reads])
+def test_begun_uninstallation_finishes_for_an_hour(preview, hinder, monkeypatch):
+    assert preview.begin()["allowed"]
+    hinder(preview, monkeypatch)
+    preview.story.wait(50 * MINUTE)
+    assert preview.uninstall() == "gone"
+    preview.story.wait(HOUR)
+    assert not preview.begin("uninstalling")["allowed"], "the label proves nothing"
+
+
+def test_record_with_other_objects_has_not_begun(preview):
+    assert preview.begin()["allowed"]
+    preview.add("deployments", "web")
+    preview.permit({"resources": ["secrets", "jobs", "configmaps"]})
+    assert "You may not delete Deployment" in preview.begin("uninstalling")["warnings"][0]
+    assert not preview.world.list_change_requests()
+
+
+@pytest.mark.parametrize(
+    ("rule", "lacking"),
+    [
+        ({"resources": ["secrets", "jobs"]}, 'delete configmaps "payments/settings"'),
+        ({"resources": ["configmaps", "jobs"]}, "delete Secret|delete secrets"),
+        ({"resources": ["configmaps", "secrets"]}, 'delete jobs "payments/backup"'),
+        ({"resources": ["*"], "verbs": ["delete"]}, 'create jobs "payments/backup"'),
+    ],
+)
+def test_no_request_opens_if_rbac_denies_a_part(shop, rule, lacking):
+    shop.permit({"resources": ["deployments"]}, rule)
+    assert re.search(
+        f"A person must uninstall .* You may not ({lacking})", shop.begin()["warnings"][0]
+    )
+    assert not shop.world.list_change_requests()
+    assert not shop.may_delete("configmaps", "settings")
+
+
+def test_rbac_is_asked_once_for_each_kind_and_after_a_no_for_each_name(harness):
+    release = Release(harness).add("configmaps", "one").add("configmaps", "two")
+    assert release.uninstall() == "gone"
+    assert sum("subjectaccessreviews" in path for _, path in harness.api.calls) == 2
+
+    named = Release(harness, "named").add("configmaps", "three").add("configmaps", "four")
+    named.permit({"resources": ["secrets"]}, {"resources": ["*"], "resourceNames": ["three"]})
+    assert named.uninstall() == "whole"
+    named.permit(
+        {"resources": ["secrets"]}, {"resources": ["*"], "resourceNames": ["three", "four"]}
+    )
+    assert named.uninstall() == "gone"
+
+
+def test_kind_that_a_policy_denies_to_agents_needs_a_person(preview):
+    version, kind = KINDS["validatingwebhookconfigurations"]
+    preview.manifest.append({"apiVersion": version, "kind": kind, "metadata": {"name": "shop"}})
+    assert preview.uninstall() == "whole"
+
+
+def test_posed_record_in_an_unprotected_namespace_opens_no_request_elsewhere(harness):
+    harness.story.add_namespace("theirs")
+    release = Release(harness).add("deployments", "plans", namespace="theirs")
+    harness.story.update_spec(
+        "protectedenvironments", "default", namespaces={"exclude": ["payments"]}
+    )
+    release.permit({"resources": ["secrets"]})
     assert release.begin()["allowed"]
-    harness.story.delete()
-    assert not release.begin()["allowed"]
+    assert not harness.world.list_change_requests()
+
+
+def test_release_stays_whole_if_its_copies_have_no_room():
+    harness = HistoryHarness()
+    own = Release(harness, "own").add("configmaps", "mine", is_own=True)
+    approved = Release(harness, "approved").add("deployments", "web")
+    shop = Release(harness).add("secrets", "key")
+    approved.begin()
+    approved.approve()
+    shares = build_api_path("configmaps", SHARES, namespace=STORE)
+    harness.world.put(shares, build_shares_config_map(["kiro"]))
+    harness.replica.clock.forward(MINUTE)
+    assert "share of the history is full" in shop.begin()["status"]["message"]
+    assert (own.uninstall(), approved.uninstall()) == ("gone", "gone")
+
+
+def test_secret_that_needs_approval_belongs_to_the_release():
+    harness = HistoryHarness(history=False, history_secrets=False)
+    shop = Release(harness).add("deployments", "web").add("secrets", "key")
+    shop.is_record_own = True  # The agent has upgraded Alice's release.
+    assert shop.uninstall() == "whole"
+    deployment, secret = sorted(shop.list_requests(), key=lambda each: each.target.resource)
+    assert len(harness.world.list_change_requests()) == 2
+    shop.story.sign(deployment.name)
+    assert shop.uninstall() == "whole"
+    shop.story.sign(secret.name)
+    assert shop.uninstall() == "gone"
+
+    harness.world.delete("secrets", "key", namespace="payments")
+    shop.add("secrets", "key")
+    assert not shop.may_delete("secrets", "key"), "the approval is not for a later Secret"
+
+
+def test_secret_of_the_agents_own_release_needs_no_approval():
+    harness = HistoryHarness(history=False, history_secrets=False)
+    own = Release(harness).add("deployments", "web", is_own=True).add("secrets", "key", is_own=True)
+    own.is_record_own = True
+    assert own.uninstall() == "gone"
+
+
+@pytest.mark.parametrize(
+    ("finalizer", "result"), [("example.com/wait", "gone"), ("orphan", "whole")]
+)
+def test_terminating_object_is_no_obstacle_unless_it_orphans(harness, finalizer, result):
+    release = Release(harness).add("deployments", "web").add("configmaps", "settings")
+    ending = {"deletionTimestamp": "2026-01-01T00:00:00Z", "finalizers": [finalizer]}
+    harness.world.update(
+        "deployments", "web", lambda it: it["metadata"].update(ending), namespace="payments"
+    )
+    assert release.uninstall() == result
+
+
+def test_object_that_another_release_has_taken_over_is_skipped(harness):
+    release = Release(harness).add("deployments", "web")
+    taken = {"annotations": build_release_annotations("payments/other")}
+    harness.world.update(
+        "deployments", "web", lambda it: it["metadata"].update(taken), namespace="payments"
+    )
+    assert release.begin()["allowed"]
+    assert not harness.world.list_change_requests()
+
+
+@pytest.mark.parametrize(
+    ("plural", "events", "within", "is_allowed"),
+    [
+        ("secrets", "pre-install,pre-delete", "payments", True),
+        ("configmaps", "pre-delete, post-upgrade", "payments", True),
+        ("serviceaccounts", "pre-install,pre-delete", "payments", True),
+        ("secrets", "pre-delete,post-delete", "payments", False),
+        ("secrets", "pre-install", "payments", False),
+        ("jobs", "pre-install,pre-delete", "payments", False),
+        ("secrets", "pre-install,pre-delete", "edge", False),
+    ],
+)
+def test_denied_uninstallation_recreates_only_a_hook_that_pods_may_need(
+    shop, plural, events, within, is_allowed
+):
+    shop.begin()
+    assert shop.create_hook("backup", plural, events, within)["allowed"] is is_allowed
+
+
+@pytest.mark.parametrize("stop", ["rejection", "namespace"])
+def test_hook_is_not_recreated_after_a_rejection_or_while_the_namespace_is_pending(shop, stop):
+    shop.begin()
+    if stop == "rejection":
+        shop.story.sign(shop.list_requests()[0].name, verdict="Reject")
+    else:
+        shop.story.delete()
+    assert not shop.create_hook("backup", "secrets", "pre-install,pre-delete")["allowed"]
+
+
+def test_creating_a_delete_hook_needs_a_stored_allow_and_deleting_one_does_not(preview):
+    for events in ("pre-delete", "Post-Delete", "pre-delete, post-delete"):
+        message = preview.create_hook("backup", events=events)["status"]["message"]
+        assert "only in a helm uninstall that Countersign has allowed" in message
+    assert preview.create_hook("backup", events="pre-upgrade,pre-delete")["allowed"]
+    preview.harness.create("backup", annotations={"helm.sh/hook": "pre-delete"})
+    assert preview.may_delete("configmaps", "backup")
+
+    preview.hooks += [f"step-{number}" for number in range(50)]
+    assert preview.uninstall() == "gone"
+    assert not preview.create_hook("unlisted")["allowed"]
+    set_audit_mode(preview.harness)
+    assert preview.create_hook("unlisted")["allowed"]
+
+
+def test_allow_lifts_no_stop_in_another_namespace(preview):
+    preview.story.add_namespace("edge")
+    assert preview.begin()["allowed"]
+    preview.story.delete("edge")
+    preview.story.delete("payments")
+    preview.add("configmaps", "route", namespace="edge")
+    assert preview.create_hook("backup")["allowed"]
+    assert not preview.create_hook("backup", within="edge")["allowed"]
+    assert not preview.may_delete("configmaps", "route", "edge")
+
+
+def test_release_object_is_not_deleted_while_its_verdict_cannot_be_read(preview):
+    path = build_api_path("configmaps", "uninstallations", namespace=STORE)
+    preview.replica.api.failing["GET", path] = ApiError(500, "broken")
+    assert not preview.may_delete("configmaps", "settings")
+    set_audit_mode(preview.harness)
+    assert preview.may_delete("configmaps", "settings")
+
+
+def decode_update(release, by=KIRO):
+    old, new = release.build_record("deployed"), release.build_record("uninstalling")
+    return decode_admission_review(release.harness.render_review("UPDATE", "secrets", old, new, by))
+
+
+async def is_allowed_at(endpoint, request):
+    return parse_json((await endpoint.answer_review(request)).body)["response"]["allowed"]
+
+
+@pytest.mark.parametrize("is_permitted", [True, False])
+def test_call_that_fails_closed_only_waits_for_the_verdict(preview, is_permitted, monkeypatch):
+    if not is_permitted:
+        take_permission(preview, None)
+    wait = partial(is_allowed_at, preview.replica.services.waiting)
+    update = decode_update(preview)
+
+    async def send_both():
+        return await asyncio.gather(wait(update), is_allowed_at(preview.first, update))
+
+    assert asyncio.run(send_both()) == [is_permitted, is_permitted]
+
+    monkeypatch.setattr(uninstallations, "_SECONDS_TO_WAIT", 0.1)
+    preview.add("configmaps", "more")
+    assert not asyncio.run(wait(decode_update(preview))), "that verdict is on another update"
+    upgrade = preview.build_record("pending-upgrade", revision=2)
+    review = preview.harness.render_review("CREATE", "secrets", None, upgrade, KIRO)
+    assert asyncio.run(wait(decode_admission_review(review)))
+    assert preview.replica.api.writes() == []
+
+
+def test_one_agents_records_do_not_delay_anothers(preview, monkeypatch):
+    loud = preview.story.add_agent("loud").username
+    posed = Release(preview.harness, "posed")
+    released = threading.Event()
+    real_read = uninstallations.read_uninstall_plan
+
+    def read(place, *more):
+        if "posed" in place.name:
+            released.wait(30)
+        return real_read(place, *more)
+
+    async def send():
+        flood = [is_allowed_at(preview.first, decode_update(posed, loud)) for _ in range(40)]
+        flooding = asyncio.gather(*flood)
+        await asyncio.sleep(0.1)
+        is_allowed = await is_allowed_at(preview.first, decode_update(preview))
+        released.set()
+        await flooding
+        return is_allowed
+
+    monkeypatch.setattr(uninstallations, "read_uninstall_plan", read)
+    assert asyncio.run(send())
+
+
+def test_one_agents_verdicts_do_not_displace_anothers(preview, monkeypatch):
+    monkeypatch.setattr(uninstallation_verdicts, "_MAX_VERDICTS", 3)
+    loud = preview.story.add_agent("loud").username
+    assert preview.begin()["allowed"]
+    for number in range(5):
+        preview.story.wait(MINUTE / 60)
+        posed = Release(preview.harness, f"posed-{number}")
+        asyncio.run(is_allowed_at(preview.first, decode_update(posed, loud)))
+    assert preview.create_hook("backup")["allowed"]
 
 
 def test_only_the_name_makes_a_record_and_only_an_agents_update_is_judged(shop):
