@@ -13,21 +13,38 @@ import httpx
 
 from tests.controlplane import chart
 from tests.controlplane.api import path
-from tests.controlplane.apiproxy import ApiProxy
 from tests.controlplane.pki import Pair
 from tests.controlplane.running import RunningCluster
 
 
+class Replicas:
+    """Two webhook processes. The second watches through `proxy`, so that its cache can stand still."""
+
+    def __init__(self, cluster: RunningCluster, stack: contextlib.ExitStack) -> None:
+        self.cluster = cluster
+        self.stack = stack
+        self.proxy = stack.enter_context(cluster.api_proxy())
+        self.addresses = []
+        self.start()
+
+    def start(self) -> None:
+        self.processes = [
+            self.stack.enter_context(self.cluster.extra_webhook(**environment))
+            for environment in ({}, {"COUNTERSIGN_API_SERVER": self.proxy.url})
+        ]
+        self.addresses[:] = [each.base for each in self.processes]
+
+    def kill(self) -> None:
+        for each in self.processes:
+            each.kill()
+
+
 @contextlib.contextmanager
-def two_replicas(cluster: RunningCluster) -> Iterator[ApiProxy]:
-    """Yields the proxy through which the second replica watches, so that a test can make it lag."""
-    with (
-        cluster.api_proxy() as proxy,
-        cluster.extra_webhook() as first,
-        cluster.extra_webhook(COUNTERSIGN_API_SERVER=proxy.url) as second,
-        serving_with(cluster, [first.base, second.base]),
-    ):
-        yield proxy
+def two_replicas(cluster: RunningCluster) -> Iterator[Replicas]:
+    with contextlib.ExitStack() as stack:
+        replicas = Replicas(cluster, stack)
+        with serving_with(cluster, replicas.addresses):
+            yield replicas
 
 
 @contextlib.contextmanager

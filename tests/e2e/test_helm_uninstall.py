@@ -10,13 +10,14 @@ import os
 import random
 import re
 import secrets
+import threading
 from pathlib import Path
 
 import pytest
 import yaml
 
 from countersign.api.history import LABEL_NAMESPACE
-from countersign.api.names import ANNOTATION_UNINSTALLATION, ANNOTATION_WITHDRAWN
+from countersign.api.names import ANNOTATION_UNINSTALLATION, ANNOTATION_WITHDRAWN, RBAC
 from tests.controlplane import chart, conda, waiting
 from tests.controlplane.api import path
 from tests.controlplane.balancer import two_replicas
@@ -27,6 +28,11 @@ from tests.support.person import ShellUser
 CHART = Path(__file__).with_name("charts") / "parts"
 HELM_3 = pytest.mark.nightly(reason="Helm 3 comes from conda-forge")
 SEEDS = [0, *(pytest.param(seed, marks=pytest.mark.nightly) for seed in range(1, 6))]
+HOOKS = {
+    "farewell": "pre-delete",
+    "epilogue": "post-delete",
+    "shared": "pre-install,pre-upgrade,pre-delete",
+}
 if os.environ.get("HYPOTHESIS") == "random":
     SEEDS = [secrets.randbelow(10**6) for _ in range(20)]
 
@@ -41,9 +47,10 @@ def program(request, cluster):
 class Release:
     """The release `shop` in a new namespace. The agent rogue has all permissions."""
 
-    def __init__(self, cluster, program):
+    def __init__(self, cluster, program, agent="rogue"):
         self.cluster = cluster
         self.program = program
+        self.agent = agent
         self.namespace = cluster.namespace("shop")
         self.values = {}
 
@@ -64,16 +71,19 @@ class Release:
         objects = self.list_manifest()
         before = self.read_uids(objects)
         status = self.read_status()
-        hook = path("configmaps", "farewell", namespace=self.namespace)
-        hook_before = self.read_uids([hook])
-        self.last = self.helm("rogue", "uninstall", "shop")
+        hooks = {name: path("configmaps", name, namespace=self.namespace) for name in HOOKS}
+        hooks_before = self.read_uids(hooks.values())
+        self.last = self.helm(self.agent, "uninstall", "shop")
+        hooks_after = self.read_uids(hooks.values())
         if self.last.returncode == 0:
             assert (self.read_uids(objects), self.read_status()) == ({}, "")
-            self.cluster.delete("admin", hook)
+            assert hooks_after.keys() >= {hooks[name] for name in self.values.get("hooks", ())}
+            for hook in hooks_after:
+                self.cluster.delete("admin", hook)
             return True
         assert self.read_uids(objects) == before, self.last.stderr
         assert self.read_status() == status, self.last.stderr
-        assert self.read_uids([hook]) == hook_before, "the hook must not run"
+        assert hooks_after.keys() == hooks_before.keys(), "no hook runs, and none is lost"
         return False
 
     def read_status(self):
@@ -84,7 +94,11 @@ class Release:
         urls = []
         for each in yaml.safe_load_all(self.helm("alice", "get", "manifest", "shop").stdout):
             plural, metadata = f"{each['kind'].lower()}s", each["metadata"]
-            within = "" if plural == "namespaces" else metadata.get("namespace", self.namespace)
+            within = (
+                ""
+                if plural in ("namespaces", "clusterroles")
+                else metadata.get("namespace", self.namespace)
+            )
             urls.append(path(plural, metadata["name"], namespace=within))
         return urls
 
@@ -123,7 +137,7 @@ def test_denied_uninstallation_changes_nothing_and_the_approved_one_finishes(
     cluster, program, tmp_path
 ):
     release = Release(cluster, program)
-    assert release.deploy("alice", parts=["web", "db"], hook=True).returncode == 0
+    assert release.deploy("alice", parts=["web", "db"], hooks=HOOKS).returncode == 0
     own = {"elsewhere": cluster.namespace("edge"), "scratch": unique_name("scratch")}
     assert release.deploy("rogue", parts=["web", "db", "own"], **own).returncode == 0
     assert not release.uninstall()
@@ -187,33 +201,69 @@ def test_stopped_agent_is_denied_exec_and_debug_until_its_sponsor_withdraws_a_re
 
 
 @pytest.mark.local_only(reason="two webhook processes behind one address")
+@pytest.mark.usefixtures("replicas")
 class TestTwoReplicas:
     @pytest.fixture(scope="class")
     @classmethod
-    def proxy(cls, cluster):
-        with two_replicas(cluster) as proxy:
-            yield proxy
+    def replicas(cls, cluster):
+        with two_replicas(cluster) as replicas:
+            yield replicas
+
+    @pytest.fixture
+    def release(self, cluster, program):
+        """Its agent is the README's, with `--helm` in the release's namespace and in `elsewhere`."""
+        release = Release(cluster, program, cluster.new_agent(unique_name("helm"), role=None))
+        release.elsewhere = cluster.namespace("edge")
+        release.role = unique_name("reader")
+        account = {"kind": "ServiceAccount", "namespace": "agents", "name": release.agent}
+        for namespace in (release.namespace, release.elsewhere):
+            for role in ("countersign-agent", "countersign-agent-secrets"):
+                reference = {"apiGroup": RBAC, "kind": "ClusterRole", "name": role}
+                binding = manifest("RoleBinding", role, roleRef=reference, subjects=[account])
+                cluster.api.create(path("rolebindings", namespace=namespace), binding)
+        cluster.wait_in_force()
+        yield release
+        disk = path("persistentvolumeclaims", "data", namespace=release.namespace)
+        cluster.patch("admin", disk, {"metadata": {"finalizers": None}})
+        cluster.delete("admin", path("clusterroles", release.role))
+        cluster.delete("admin", path("agentidentities", release.agent))
 
     @pytest.mark.parametrize("seed", SEEDS)
-    def test_release_is_whole_or_gone_after_each_uninstallation(
-        self, cluster, program, proxy, seed
-    ):
+    def test_release_is_whole_or_gone_after_each_uninstallation(self, release, replicas, seed):
         """One replica's cache may stand still during an answer or an uninstallation."""
         draw = random.Random(seed)
-        release = Release(cluster, program)
-        elsewhere = cluster.namespace("edge")
-        for _ in range(6):
-            parts = draw.sample(["web", "db", "queue"], draw.randint(1, 3))
-            hook, route = draw.choice([True, False]), draw.choice([elsewhere, ""])
-            user = draw.choice(["alice", "alice", "rogue"])
-            if user == "alice" or draw.random() < 0.5 or not release.read_status():
-                release.deploy(user, parts=parts, hook=hook, elsewhere=route)
-            if not release.read_status():  # The agent was stopped.
-                assert release.deploy("alice").returncode == 0
-            if self.uninstall_and_answer(release, proxy, draw):
-                continue
-            upgraded = release.deploy("alice")
-            assert upgraded.returncode == 0, upgraded.stderr
+        for round_number in range(6):
+            values = {
+                "parts": draw.sample(["web", "db", "queue"], draw.randint(1, 3)),
+                "hooks": dict(draw.sample(sorted(HOOKS.items()), draw.randint(0, 3))),
+                "elsewhere": draw.choice([release.elsewhere, ""]),
+                "role": release.role if draw.random() < 0.25 else "",
+                "disk": release.values.get("disk") or draw.random() < 0.5,
+            }
+            may_agent_deploy = not (values["role"] or release.values.get("role"))
+            if may_agent_deploy and draw.random() < 0.3:
+                release.deploy(release.agent, **values)  # It may be stopped.
+            if not release.read_status().startswith("deployed") or draw.random() < 0.7:
+                deployed = release.deploy("alice", **values)
+                assert deployed.returncode == 0, deployed.stderr
+            if round_number == seed % 6:
+                self.uninstall_while_killed(release, replicas, draw)
+            if release.read_status() and not self.uninstall_and_answer(
+                release, replicas.proxy, draw
+            ):
+                upgraded = release.deploy("alice")
+                assert upgraded.returncode == 0, upgraded.stderr
+
+    def uninstall_while_killed(self, release, replicas, draw):
+        """Both replicas die before or during an uninstallation that needs a new approval."""
+        assert release.deploy("alice", parts=[unique_name("new")]).returncode == 0
+        killer = threading.Timer(draw.choice([0, draw.uniform(0.2, 1.5)]), replicas.kill)
+        killer.start()
+        try:
+            assert not release.uninstall()
+        finally:
+            killer.join()
+            replicas.start()
 
     def uninstall_and_answer(self, release, proxy, draw):
         """Returns whether the release is gone."""
@@ -221,11 +271,15 @@ class TestTwoReplicas:
             if draw.random() < 0.5:
                 proxy.freeze_watches()
             try:
+                earlier = release.list_requests("Pending")
                 if release.uninstall():
                     return True
                 if draw.random() < 0.5:
                     proxy.thaw()
                 pending = release.list_requests("Pending")
+                if release.values["role"]:
+                    assert re.search("A person must uninstall|change nothing", release.last.stderr)
+                    assert pending == earlier
                 answer = draw.choice(["approve"] * 4 + ["approve one", "withdraw", "reject"])
                 if pending and answer in ("withdraw", "reject"):
                     release.end(draw.choice(pending), answer)
@@ -236,3 +290,10 @@ class TestTwoReplicas:
             finally:
                 proxy.thaw()
         return False
+
+    def test_approved_uninstallation_finishes_around_a_terminating_pvc(self, release):
+        for _ in range(2):  # The second time, the PVC is terminating from the start.
+            assert release.deploy("alice", disk=True, hooks=HOOKS).returncode == 0
+            assert not release.uninstall()
+            release.approve(release.list_requests("Pending"))
+            assert release.uninstall()

@@ -12,6 +12,8 @@ from countersign.api.names import ANNOTATION_UNINSTALLATION
 
 HOOK_ANNOTATION: Final = "helm.sh/hook"
 DELETE_EVENTS: Final = frozenset({"pre-delete", "post-delete"})
+PASSIVE_HOOK_KINDS: Final = ("configmaps", "secrets", "serviceaccounts")
+"""Hooks of these kinds run nothing, and the release's pods may need them."""
 KEEP_ANNOTATION: Final = "helm.sh/resource-policy"
 RELEASE_NAME_ANNOTATION: Final = "meta.helm.sh/release-name"
 RELEASE_NAMESPACE_ANNOTATION: Final = "meta.helm.sh/release-namespace"

@@ -32,14 +32,14 @@ def get_hook_events(request: Request) -> set[str]:
 
 
 def recreates_hook_in_use(request: Request, release: str) -> bool:
-    """Whether it creates a delete hook that the release's pods may need, and that runs nothing.
+    """Whether it creates a passive delete hook that also serves another event.
 
     Helm has just deleted the old one, before it could learn that the uninstallation is denied.
     """
     events = get_hook_events(request)
     return (
         request.operation is Operation.CREATE
-        and str(request.kind) in ("configmaps", "secrets", "serviceaccounts")
+        and str(request.kind) in helm.PASSIVE_HOOK_KINDS
         and request.namespace == helm.get_release_namespace(release)
         and bool(events & helm.DELETE_EVENTS and events - helm.DELETE_EVENTS)
     )

@@ -4,4 +4,9 @@ parts: [web]
 elsewhere: ""
 # If set, a namespace of this name is part of the release.
 scratch: ""
-hook: false
+# If set, a ClusterRole of this name is part of the release.
+role: ""
+# Adds a PVC that stays terminating, as one does while its pod runs.
+disk: false
+# Each name gets a ConfigMap that is a hook for these events.
+hooks: {}

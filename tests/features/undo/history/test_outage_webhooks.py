@@ -134,6 +134,7 @@ def build_record_update(old, new, name="sh.helm.release.v1.shop.v1"):
 
 
 JOB = {"operation": "CREATE", "group": "apps", "resource": "daemonsets", "old": None}
+SECRET = {"operation": "CREATE", "resource": "secrets", "old": None}
 CLUSTER_SCOPED = {"resource": "storageclasses", "group": "storage.k8s.io", "namespace": ""}
 
 
@@ -153,6 +154,8 @@ CLUSTER_SCOPED = {"resource": "storageclasses", "group": "storage.k8s.io", "name
         ({"operation": "UPDATE", "old": OF_RELEASE, "object": OF_RELEASE}, False),
         (JOB | {"object": OF_RELEASE}, False),
         (JOB | {"object": build_hook("pre-upgrade")}, False),
+        (SECRET | {"object": build_hook("pre-delete,post-delete")}, True),
+        (SECRET | {"object": build_hook("pre-install,pre-delete")}, False),
         (JOB | {"object": build_hook("pre-delete"), "namespace": "kube-system"}, False),
         (build_record_update("uninstalling", "uninstalled"), False),
         (build_record_update("deployed", "uninstalling", name="other"), False),

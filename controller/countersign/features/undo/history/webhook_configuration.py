@@ -21,6 +21,7 @@ from countersign.api.deletion_triggers import ARGO_CD_TRACKING_ID
 from countersign.api.ephemeral import RECORDED_CORE_RESOURCES, RECREATED_BY_CONTROLLERS
 from countersign.api.helm import (
     HOOK_ANNOTATION,
+    PASSIVE_HOOK_KINDS,
     RELEASE_NAME_ANNOTATION,
     RELEASE_NAMESPACE_ANNOTATION,
 )
@@ -127,14 +128,21 @@ _IS_NAMESPACE_WITHOUT_RELEASE: Final = join_with_and(
     'request.resource.group == "" && request.resource.resource == "namespaces"',
     f"!oldObject.metadata.?annotations[{quote_string(RELEASE_NAME_ANNOTATION)}].hasValue()",
 )
+_HOOK_EVENTS: Final = (
+    f'(oldObject != null ? oldObject : object).?metadata.annotations["{HOOK_ANNOTATION}"]'
+    '.orValue("").lowerAscii()'
+)
 _IS_PART_OF_UNINSTALLATION: Final = f"""\
 request.operation == "UPDATE"
-? object.metadata.name.startsWith("sh.helm.release.v1.")
-  && object.metadata.?labels.status.orValue("") == "uninstalling"
-: oldObject != null && oldObject.metadata.?annotations["{RELEASE_NAME_ANNOTATION}"].hasValue()
-  || (oldObject != null ? oldObject : object).?metadata.annotations["{HOOK_ANNOTATION}"]
-    .orValue("").lowerAscii().contains("pre-delete")"""
-"""Helm's record, the deletion of a release's object, and a pre-delete hook (decision/helm.py)."""
+  ? object.metadata.name.startsWith("sh.helm.release.v1.")
+    && object.metadata.?labels.status.orValue("") == "uninstalling"
+: request.operation == "DELETE"
+  ? oldObject.metadata.?annotations["{RELEASE_NAME_ANNOTATION}"].hasValue()
+    || {_HOOK_EVENTS}.contains("pre-delete")
+: {_HOOK_EVENTS}.contains("pre-delete")
+  && !(request.resource.resource in {quote_string_list(PASSIVE_HOOK_KINDS)}
+    && {_HOOK_EVENTS}.matches("install|upgrade|rollback|test"))"""
+"""Helm's record, a release's object, or a pre-delete hook but for `helm.recreates_hook_in_use`."""
 _HOME_OF_RELEASE: Final = (
     f'(oldObject != null ? oldObject : object).?metadata.annotations["{RELEASE_NAMESPACE_ANNOTATION}"]'
     '.orValue(request.?namespace.orValue(""))'

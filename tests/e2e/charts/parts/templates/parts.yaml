@@ -35,12 +35,32 @@ kind: Namespace
 metadata:
   name: {{ . }}
 {{- end }}
-{{- if .Values.hook }}
+{{- with .Values.role }}
+---
+apiVersion: rbac.authorization.k8s.io/v1
+kind: ClusterRole
+metadata:
+  name: {{ . }}
+rules: [{apiGroups: [""], resources: [nodes], verbs: [get]}]
+{{- end }}
+{{- if .Values.disk }}
+---
+apiVersion: v1
+kind: PersistentVolumeClaim
+metadata:
+  name: data
+  finalizers: [example.com/pod-runs]
+spec:
+  storageClassName: ""
+  accessModes: [ReadWriteOnce]
+  resources: {requests: {storage: 1Gi}}
+{{- end }}
+{{- range $name, $events := .Values.hooks }}
 ---
 apiVersion: v1
 kind: ConfigMap
 metadata:
-  name: farewell
+  name: {{ $name }}
   annotations:
-    helm.sh/hook: pre-delete
+    helm.sh/hook: {{ $events }}
 {{- end }}
