@@ -20,6 +20,7 @@ from countersign.api.names import MANUAL
 from countersign.kube.document import get_string
 from countersign.kube.durations import render_duration
 from countersign.kube.errors import CountersignError
+from countersign.kube.trust import allow_legacy_ca_certificates
 
 _SHORTEST, _LONGEST = 900, 43_200  # the shortest and longest STS session, in seconds
 _PARTITIONS: Final = {
@@ -93,11 +94,10 @@ def _assume_role_with_web_identity(environment: Mapping[str, str], seconds: int)
         "DurationSeconds": seconds,
     }
     try:
-        trust = (
-            ssl.create_default_context(cafile=environment.get("AWS_CA_BUNDLE"))
-            if url.startswith("https:")
-            else None
-        )
+        trust = None
+        if url.startswith("https:"):
+            trust = ssl.create_default_context(cafile=environment.get("AWS_CA_BUNDLE"))
+            allow_legacy_ca_certificates(trust)
         try:
             answer = urlopen(url, urlencode(asked).encode(), timeout=30, context=trust)  # noqa: S310  # safe: the user's cloud command sends the token to the same STS URL anyway
         except HTTPError as refusal:
