@@ -28,7 +28,9 @@ def build_update(old, new):
 
 
 @pytest.mark.parametrize("old", [[], [HERS], [HERS, BOUND]])
-@pytest.mark.parametrize("new", [[CREATED], [HERS, CREATED], [("k3s", "f:accessModes")]])
+@pytest.mark.parametrize(
+    "new", [[CREATED], [HERS, CREATED], [("k3s", "f:accessModes")], [("kubelite", "f:accessModes")]]
+)
 def test_agent_may_not_name_a_controller_as_the_creator(old, new):
     assert_denied_everywhere(build_update(old, new), "field manager")
 

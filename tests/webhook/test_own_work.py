@@ -187,7 +187,7 @@ def test_agent_may_delete_its_own_statefulset_pvc_and_namespace(story):
     assert story.delete("preview").reason is Reason.OWN_WORK
 
 
-@pytest.mark.parametrize("manager", ["k3s", "kubectl-create", "helm", ""])
+@pytest.mark.parametrize("manager", ["k3s", "kubelite", "kubectl-create", "helm", ""])
 def test_pvc_under_a_statefulsets_name_is_own_work_only_if_kubernetes_created_it(story, manager):
     create_database(story, manager)
     let_statefulset_own_pvc(story)
@@ -197,7 +197,7 @@ def test_pvc_under_a_statefulsets_name_is_own_work_only_if_kubernetes_created_it
         story.delete("preview"),
     ]
     assert {answer.reason for answer in answers} == {
-        Reason.OWN_WORK if manager == "k3s" else Reason.PENDING
+        Reason.OWN_WORK if manager in ("k3s", "kubelite") else Reason.PENDING
     }
 
 

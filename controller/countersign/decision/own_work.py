@@ -44,7 +44,7 @@ from countersign.kube.document import JsonObject, get_list, get_mapping, get_str
 _LABELS: Final = (LABEL_AGENT, LABEL_PERSON)
 NEVER_OWN: Final = "\0"
 """In `Losses.examples`, this replaces the creator of an object that is never own work."""
-CONTROLLER_MANAGERS: Final = ("k3s", "kube-controller-manager")
+CONTROLLER_MANAGERS: Final = ("k3s", "kube-controller-manager", "kubelite")
 """The names under which Kubernetes' own controllers appear in `managedFields`."""
 
 
