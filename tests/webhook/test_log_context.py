@@ -3,6 +3,7 @@
 import pytest
 
 from countersign.api.names import ANNOTATION_REASON
+from countersign.api.suspension import ANNOTATION_RESUMED
 from countersign.decision_log.reader import format_record
 from tests.support.objects import build_user_info
 from tests.support.proofs import read_records
@@ -75,3 +76,19 @@ def test_update_of_an_agent_says_only_whether_it_weakens(story):
     assert update(story, "agentidentities", "kiro")["weakens"] is False
     record = update(story, "agentidentities", "kiro", sponsors=["dave"])
     assert (record["weakens"], "changes" in record) == (True, False)
+
+
+@pytest.mark.parametrize(("more", "weakens"), [({}, False), ({"sponsors": ["dave"]}, True)])
+def test_resuming_an_agent_weakens_only_together_with_another_change(story, more, weakens):
+    suspension = {"id": "one", "by": "bob", "since": "2026-11-22T20:00:00Z"}
+    story.world.update(
+        "agentidentities", "kiro", lambda old: old.update(status={"suspension": suspension})
+    )
+
+    def resume(identity):
+        identity["metadata"]["annotations"] = {ANNOTATION_RESUMED: "one"}
+        identity["spec"].update(more)
+
+    answer = story.write("agentidentities", "kiro", resume, by=build_user_info("admin@example.com"))
+    assert (answer.allowed, read_records(story.main)[-1]["weakens"]) == (True, weakens)
+    assert "a suspended agent is resumed" in " ".join(answer.warnings)

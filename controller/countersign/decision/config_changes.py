@@ -99,6 +99,8 @@ def find_approval_needed_for_config_change(
             return ConfigApprovalRequirement(
                 select_applicable_environments(_list_all_environments(snapshot), who, user),
                 weakenings,
+                # A resumed agent needs approval for the same changes as before its suspension.
+                weakens=weakenings != (weakening.AGENT_RESUMED,),
             )
         case (Reviewer() | None as before, Reviewer() as after) if change.kind == REVIEWERS:
             return _find_approval_needed_for_reviewer_change(

@@ -27,6 +27,7 @@ from countersign.decision.identify import compile_glob, matches_username_pattern
 from countersign.kube.words import format_truncated_list
 
 LOCKDOWN_LIFTED: Final = "a lockdown is lifted"
+AGENT_RESUMED: Final = "a suspended agent is resumed"
 _MAX_NAMES_LISTED: Final = 5  # The maximum number of namespaces that one message lists
 _NO_KEY: Final = object()
 
@@ -185,7 +186,7 @@ def list_changes_weakening_agent_identity(
             or old.sponsor_from_username != new.sponsor_from_username,
         ),
         ("the agent is no longer shared", old.shared and not new.shared),
-        ("a suspended agent is resumed", old.suspension is not None and new.suspension is None),
+        (AGENT_RESUMED, old.suspension is not None and new.suspension is None),
     )
     return tuple(phrase for phrase, weaker in rules if weaker)
 

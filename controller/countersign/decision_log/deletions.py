@@ -60,6 +60,14 @@ class AllowedRequest(NamedTuple):
         return parse_timestamp(self.time) or EARLIEST_TIME
 
 
+class UnsignedText(NamedTuple):
+    """What the record of a submitted Approval quotes. No signature covers it."""
+
+    moment: datetime
+    requester_reason: str
+    reviewer_comment: str
+
+
 class DeletionCollector:
     """Takes all records of a log, in any order. `record_filter` selects among the deletions."""
 
@@ -69,6 +77,7 @@ class DeletionCollector:
         self._repeated_deletions: set[Hashable] = set()
         self._protection_changes: list[AllowedRequest] = []
         self._cluster_uids: set[str] = set()
+        self._unsigned_texts: dict[LoggedVote, UnsignedText] = {}
 
     @property
     def has_several_clusters(self) -> bool:
@@ -80,6 +89,8 @@ class DeletionCollector:
         request = _parse_request(record)
         if request.cluster:
             self._cluster_uids.add(request.cluster.uid)
+        if request.reason == Reason.ACCEPTED:
+            self._add_unsigned_text(request, record)
         is_protection_change = (request.operation, request.target.kind) in _PROTECTION_CHANGES
         if is_protection_change and record.get("weakens") is not False:
             self._protection_changes.append(request)
@@ -93,6 +104,26 @@ class DeletionCollector:
             self._repeated_deletions.add(key)
         elif known is None or request.moment > known.moment:
             self._deletions[key] = request
+
+    def _add_unsigned_text(self, request: AllowedRequest, record: JsonObject) -> None:
+        """Keeps a vote's first text, since anybody can submit its signature again with another."""
+        reviewer = ", ".join(request.reviewers)  # There is only one.
+        vote = LoggedVote(request.change_request, reviewer, get_string(record, "verdict"))
+        text = UnsignedText(
+            request.moment,
+            get_string(record, "unsigned", "requesterReason"),
+            get_string(record, "unsigned", "reviewerComment"),
+        )
+        self._unsigned_texts[vote] = min(text, self._unsigned_texts.get(vote, text))
+
+    def find_unsigned_texts(self, deletion: AllowedRequest) -> dict[str, UnsignedText]:
+        """The text of each approval that the deletion's record names, by reviewer."""
+        texts = {}
+        for reviewer in deletion.reviewers:
+            vote = LoggedVote(deletion.change_request, reviewer, ReviewerVerdict.APPROVE)
+            if vote in self._unsigned_texts:
+                texts[reviewer] = self._unsigned_texts[vote]
+        return texts
 
     def list_deletions(self, audit: VoteAudit) -> list[AllowedRequest]:
         """The latest record of each selected deletion by an agent, oldest first."""

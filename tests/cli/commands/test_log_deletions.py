@@ -203,6 +203,34 @@ def test_signed_needs_the_statements_agent_and_quorum(
     assert (row["signedBy"], row["unproven"]) == (signed_by, unproven)
 
 
+def with_texts(vote, second, reason, comment):
+    unsigned = {"requesterReason": reason, "reviewerComment": comment}
+    return {**vote, "time": f"2026-11-22T20:00:0{second}Z", "unsigned": unsigned}
+
+
+def test_row_has_the_request_the_last_reason_and_each_approvers_first_comment(run, signed_by_two):
+    bobs, carols, deletion = signed_by_two
+    records = [
+        with_texts(bobs, 1, "OPS-1", "checked\nthe backup"),
+        with_texts(carols, 2, "OPS-2", ""),
+        with_texts(bobs, 3, "replayed", "replayed"),
+        with_texts({**bobs, "changeRequest": "other"}, 0, "other", "other"),
+        with_texts({**bobs, "verdict": "Reject"}, 0, "rejected", "rejected"),
+        with_texts({**bobs, "reviewers": ["dave"]}, 4, "not counted", "not counted"),
+        deletion,
+    ]
+    for ordered in (records, records[::-1]):
+        [row] = list_json_rows(run, ordered)
+        assert row["changeRequest"] == deletion["changeRequest"]
+        assert row["requesterReason"] == "OPS-2"
+        assert row["reviewerComments"] == {"bob": "checked\nthe backup", "carol": ""}
+
+
+def test_row_without_an_approval_has_no_reason_and_no_comments(run):
+    [row] = list_json_rows(run, [OWN_WORK])
+    assert (row["requesterReason"], row["reviewerComments"]) == ("", {})
+
+
 def test_one_proof_under_two_names_is_no_quorum(run, signed_by_two):
     bobs, _, deletion = signed_by_two
     [row] = list_json_rows(run, [bobs, {**bobs, "reviewers": ["carol"]}, deletion])
@@ -330,9 +358,10 @@ def test_filter_chooses_rows_and_hides_no_proof(story, run, flags):
     others = [{**record, "time": long_ago} for record in (vote, OWN_WORK)]
     status, out, err = run([*others, deletion], f"-o json {flags}")
     copied = ("time", "cluster", "user", "agents", "sponsors", "target", "reason", "changeRequest")
+    texts = {"requesterReason": "", "reviewerComments": {"bob": ""}}
     assert (status, json.loads(out)) == (
         0,
-        {"signedBy": ["bob"], "unproven": [], **{field: deletion[field] for field in copied}},
+        {"signedBy": ["bob"], "unproven": [], **texts, **{key: deletion[key] for key in copied}},
     )
     assert "1 deletion of a protected object was allowed: 1 signed" in err
 

@@ -78,7 +78,7 @@ def deletions_command(arguments: Sequence[str]) -> int:
 
     deletions = collector.list_deletions(log.votes)
     if options.output:
-        _print_json(deletions, log.votes)
+        _print_json(deletions, log.votes, collector)
     elif deletions:
         _print_table(deletions, log.votes, names_clusters=collector.has_several_clusters)
 
@@ -106,10 +106,13 @@ def _build_parser() -> argparse.ArgumentParser:
     return parser
 
 
-def _print_json(deletions: Sequence[AllowedRequest], audit: VoteAudit) -> None:
+def _print_json(
+    deletions: Sequence[AllowedRequest], audit: VoteAudit, collector: DeletionCollector
+) -> None:
     terminal = Terminal()
     for deletion in deletions:
         signatures = check_signatures(deletion, audit)
+        texts = collector.find_unsigned_texts(deletion)
         row = {
             "time": deletion.time,
             "cluster": asdict(deletion.cluster) if deletion.cluster else None,
@@ -121,6 +124,9 @@ def _print_json(deletions: Sequence[AllowedRequest], audit: VoteAudit) -> None:
             "changeRequest": deletion.change_request,
             "signedBy": signatures.signed_by,
             "unproven": signatures.unproven,
+            # The reason can change, so take the one at the time of the last approval.
+            "requesterReason": max(texts.values()).requester_reason if texts else "",
+            "reviewerComments": {name: text.reviewer_comment for name, text in texts.items()},
         }
         terminal.print_line(render_canonical_json(row))
 
