@@ -691,7 +691,7 @@ class TestRbacWrites:
             build_labelled_request(
                 "UPDATE",
                 "clusterroles",
-                build_role(*ORDINARY, labels=label),
+                build_role(build_policy_rule("", "configmaps", "get"), labels=label),
                 build_role(labels=label),
                 group=RBAC,
                 place="",

@@ -20,6 +20,7 @@ from countersign.decision.snapshot import Snapshot
 from countersign.operator.protection.compile import build_admission_objects
 from countersign.policies.objects import ClusterConfig
 from countersign.policies.webhooks.finalizers import match_enforced_namespace
+from countersign.rbac.evaluate import RoleRef
 from countersign.rbac.privileged_accounts import BUILT_IN_ACCOUNTS, PrivilegedAccounts
 from tests.controlplane.paths import ROOT
 from tests.support.objects import build_identity, build_namespace, build_person, build_snapshot
@@ -105,6 +106,54 @@ _CLUSTER_WIDE_ROLES = _ANY_NAMESPACE_ROLES | {
     "system:kubelet-api-admin",
     "system:node-problem-detector",
 }
+_WRITING_ROLES = {name for name in _CLUSTER_WIDE_ROLES if not name.endswith("-approver")} | {
+    "countersign-agent-requests",
+    "countersign-reviewer",
+    "countersign-suspend",
+    "countersign-webhook",
+    "system:aggregate-to-admin",
+    "system:auth-delegator",
+    "system:basic-user",
+    "system:certificates.k8s.io:certificatesigningrequests:selfnodeclient",
+    "system:controller:device-taint-eviction-controller",
+    "system:controller:disruption-controller",
+    "system:controller:endpoint-controller",
+    "system:controller:endpointslice-controller",
+    "system:controller:endpointslicemirroring-controller",
+    "system:controller:legacy-service-account-token-cleaner",
+    "system:controller:pod-garbage-collector",
+    "system:controller:resource-claim-controller",
+    "system:controller:resourcequota-controller",
+    "system:controller:root-ca-cert-publisher",
+    "system:controller:selinux-warning-controller",
+    "system:controller:service-account-controller",
+    "system:controller:service-cidrs-controller",
+    "system:controller:ttl-after-finished-controller",
+    "system:controller:validatingadmissionpolicy-status-controller",
+    "system:kube-scheduler",
+    "system:node-bootstrapper",
+    "system:node-proxier",
+}
+_POD_STARTING_ROLES = {
+    "admin",
+    "cluster-admin",
+    "countersign-agent",
+    "countersign-agent-builtin",
+    "countersign-undo",
+    "countersign-undo-namespace",
+    "edit",
+    "system:aggregate-to-edit",
+    "system:controller:cronjob-controller",
+    "system:controller:daemon-set-controller",
+    "system:controller:deployment-controller",
+    "system:controller:generic-garbage-collector",
+    "system:controller:job-controller",
+    "system:controller:persistent-volume-binder",
+    "system:controller:replicaset-controller",
+    "system:controller:replication-controller",
+    "system:controller:statefulset-controller",
+    "system:node",
+}
 _OPERATOR = ("countersign", "countersign-operator")
 _PRIVILEGED_NAMESPACES = frozenset({"countersign", "kube-system"})
 _PRIVILEGED = PrivilegedAccounts(
@@ -115,6 +164,8 @@ _PRIVILEGED = PrivilegedAccounts(
     cluster_wide_roles=_CLUSTER_WIDE_ROLES,
     any_namespace_roles=_ANY_NAMESPACE_ROLES,
     roles=frozenset({_OPERATOR}),
+    pod_starting_roles=frozenset(RoleRef("", name) for name in _POD_STARTING_ROLES),
+    writing_cluster_roles=frozenset(RoleRef("", name) for name in _WRITING_ROLES),
 )
 
 

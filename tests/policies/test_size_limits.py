@@ -19,6 +19,7 @@ from countersign.policies.shards import (
     select_namespaces_that_fit,
     split_identities_into_cel_shards,
 )
+from countersign.rbac.evaluate import RoleRef
 from countersign.rbac.privileged_accounts import BASELINE_PRIVILEGED_ACCOUNTS, PrivilegedAccounts
 from tests.policies._cluster import (
     AGENTS_ONLY,
@@ -198,6 +199,7 @@ class TestShards:
     def test_each_admission_object_fits_in_etcd_at_maximum_scale(self, agents, letters):
         names = frozenset(f"{index:024}" for index in range(letters // 28 - 1))
         pairs = frozenset((name[12:], name[12:]) for name in names)
+        cluster_roles = frozenset(RoleRef("", name) for name in names)
         privileged = PrivilegedAccounts(
             accounts=BASELINE_PRIVILEGED_ACCOUNTS.accounts | pairs,
             namespaces=names,
@@ -205,6 +207,8 @@ class TestShards:
             cluster_wide_roles=names,
             any_namespace_roles=names,
             roles=pairs,
+            pod_starting_roles=frozenset(RoleRef(*pair) for pair in pairs) | cluster_roles,
+            writing_cluster_roles=cluster_roles,
         )
         built = compile_admission_objects(
             SITE, build_many_agents(agents, length=32), (DEFAULT,), privileged=privileged
@@ -225,6 +229,7 @@ class TestShards:
         triggers = tuple(DeletionTrigger("x", "labels", key, ("*",), ("no",)) for key in keys)
         names = frozenset(f"{index:024}" for index in range(130))
         pairs = frozenset((name[12:], name[12:]) for name in names)
+        cluster_roles = frozenset(RoleRef("", name) for name in names)
         privileged = PrivilegedAccounts(
             accounts=BASELINE_PRIVILEGED_ACCOUNTS.accounts | pairs,
             namespaces=names,
@@ -232,6 +237,8 @@ class TestShards:
             cluster_wide_roles=names,
             any_namespace_roles=names,
             roles=pairs,
+            pod_starting_roles=frozenset(RoleRef(*pair) for pair in pairs) | cluster_roles,
+            writing_cluster_roles=cluster_roles,
         )
         owners = frozenset((STATEFUL_SETS, f"{index:036}") for index in range(99))
         site = replace(SITE, deletion_triggers=triggers, observed=ObservedOwners(objects=owners))

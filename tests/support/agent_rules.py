@@ -2,7 +2,7 @@
 real agent rules on a request.
 """
 
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from functools import cached_property
 
 from countersign.api.types import Losses
@@ -14,7 +14,7 @@ from countersign.rbac.cache import RbacCache
 from countersign.rbac.privileged_accounts import BASELINE_PRIVILEGED_ACCOUNTS
 from countersign.rbac.privileged_cache import LivePrivilegedAccounts
 from countersign.webhook.agent_rules import AgentRuleEvaluator
-from tests.support.objects import NOW, build_snapshot
+from tests.support.objects import NOW, build_namespace, build_snapshot
 from tests.support.operator import ManualWatches
 from tests.support.replicas import run_sync
 
@@ -78,8 +78,12 @@ class _FakeRuleDependencies:
     def now(self):
         return NOW
 
-    async def read_live(self, *_, **__):
-        return LiveReadResult(self.built.snapshot, {})
+    async def read_live(self, query, **_):
+        snapshot = self.built.snapshot
+        if query.namespace:
+            live = build_namespace(query.namespace, self.ask.get_namespace_labels())
+            snapshot = replace(snapshot, namespaces={**snapshot.namespaces, query.namespace: live})
+        return LiveReadResult(snapshot, {})
 
     async def read_target(self, *_, **__):
         return self.ask.read

@@ -194,6 +194,16 @@ APP, ARGO = (
 
 # --- the jobs -------------------------------------------------------------------------------------
 
+_GITLAB_RUNNER: Final = (
+    build_create_step("ServiceAccount", "runner", "ci"),
+    build_role_step(
+        build_policy_rule(ALL, "pods pods/exec pods/attach secrets configmaps"),
+        name="runner",
+        within="ci",
+    ),
+    build_binding_step("Role", "runner", "ci", to="runner"),
+    build_workload_step("Deployment", "runner", within="ci"),
+)
 JOBS: Final = (
     DailyJob(
         "Install an application by its chart, with an account that reads ConfigMaps and holds a Lease",
@@ -286,17 +296,16 @@ JOBS: Final = (
         ),
     ),
     DailyJob(
-        "Install a GitLab runner, with its own Role for pods, exec and Secrets",
-        (
-            build_create_step("ServiceAccount", "runner", "ci"),
-            build_role_step(
-                build_policy_rule(ALL, "pods pods/exec pods/attach secrets configmaps"),
-                name="runner",
-                within="ci",
-            ),
-            build_binding_step("Role", "runner", "ci", to="runner"),
-            build_workload_step("Deployment", "runner", within="ci"),
+        "Install a GitLab runner in a namespace that enforces Pod Security",
+        tuple(
+            replace(step, home={"pod-security.kubernetes.io/enforce": "baseline"})
+            for step in _GITLAB_RUNNER
         ),
+    ),
+    DailyJob(
+        "Install a CI runner in a namespace without Pod Security",
+        tuple(replace(step, refused=step.group == RBAC) for step in _GITLAB_RUNNER),
+        person="enforces Pod Security there, or installs it",
     ),
     DailyJob(
         "Install Vault or Patroni, whose pods label themselves",

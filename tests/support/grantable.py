@@ -42,8 +42,8 @@ GRANTABLE: Final = (
             "taskruns.tekton.dev",
             "serviceaccounts/token",
         ),
-        reason="CI runners need these. They are privileged in all namespaces, and in one that has a privileged ServiceAccount or a cloud account. Elsewhere, the account can still start or enter a pod with host access.",
-        limit="starts or enters a pod with host access",
+        reason="CI runners need these. They are privileged in all namespaces, and in one that has a privileged ServiceAccount or a cloud account. Elsewhere, an agent can grant starting pods only under Pod Security. The account can still enter or patch an existing pod with host access.",
+        limit="enters or patches a pod with host access",
     ),
     Grantable(
         resources=(
@@ -53,8 +53,8 @@ GRANTABLE: Final = (
             "rolebindings.rbac.authorization.k8s.io",
         ),
         policies=("countersign-agents-inside",),
-        reason="Ordinary charts need these, and Kubernetes lets the account pass on only what it holds. But a grant for all namespaces includes `kube-system` and Countersign's own.",
-        limit="A grant for all namespaces also reaches",
+        reason="Ordinary charts need these, and Kubernetes lets the account pass on only what it holds. An agent cannot grant writes for all namespaces, but can in `kube-system`.",
+        limit="can grant writes to ConfigMaps there",
     ),
     Grantable(
         resources=("pods/portforward",),

@@ -3,23 +3,29 @@
 RBAC lets agents pass on their permissions, and whoever receives them would not need approval.
 """
 
-from collections.abc import Iterable
+from collections.abc import Collection, Iterable
 from typing import Final
 
 from countersign.agent_rules.accounts import ASK_SPONSOR_TO_APPLY
+from countersign.agent_rules.pod_security import enforces_pod_security
 from countersign.agent_rules.rule import Finding, RuleContext, RuleFilterInputs
 from countersign.api.names import LABEL_AGENT, RBAC
 from countersign.api.types import Target
 from countersign.decision.identify import Agent, get_service_account_namespace
 from countersign.decision.request import Request, UserInfo
-from countersign.kube.cel import quote_string
+from countersign.kube.cel import quote_string, quote_string_list
 from countersign.kube.document import get_alteration, get_list, get_string
 from countersign.kube.terms import IS_NEW, NEW, OLD, CelTerm, has_field_changed
 from countersign.rbac.assess import build_service_account_groups
 from countersign.rbac.bypasses import RbacPermission
-from countersign.rbac.objects import parse_binding, parse_role
+from countersign.rbac.evaluate import PolicyRule, RoleRef
+from countersign.rbac.objects import BINDINGS, parse_binding, parse_role
 from countersign.rbac.privileged_accounts import (
+    CHANGING_VERBS,
+    POD_STARTING_PERMISSIONS,
     TAKEOVER_PERMISSIONS,
+    can_start_pods,
+    can_write,
     find_most_severe_permission_of_role,
     list_privileged_permissions,
 )
@@ -27,6 +33,9 @@ from countersign.rbac.privileged_accounts import (
 _PRIVILEGED_ROLES_TEXT: Final = "roles that grant permissions which agents may not have, directly or indirectly. Do not remove permissions to get past this, because a workload may need them."
 ROLE_DENIAL: Final = f"Agents may not write {_PRIVILEGED_ROLES_TEXT} If you are installing an operator, test the rest with --dry-run=server first, so that it is not left half installed. {ASK_SPONSOR_TO_APPLY}"
 BINDING_DENIAL: Final = f"Agents may not bind {_PRIVILEGED_ROLES_TEXT} {ASK_SPONSOR_TO_APPLY}"
+_ASK_SPONSOR_TO_GRANT: Final = "Do not remove permissions to get past this, because a workload may need them. Ask the person you work for."
+POD_GRANT_DENIAL: Final = f"Agents may grant starting pods only in a namespace whose label enforces the Pod Security level baseline or restricted, since such a pod could otherwise access its node. {_ASK_SPONSOR_TO_GRANT}"
+CLUSTER_GRANT_DENIAL: Final = f"Agents may not grant writes with a ClusterRole or ClusterRoleBinding, since those reach all namespaces, including the history's. {_ASK_SPONSOR_TO_GRANT}"
 _LABELS, _OLD_LABELS = (tree.get_field("metadata.labels", {}) for tree in (NEW, OLD))
 
 
@@ -51,6 +60,9 @@ AGGREGATES: Final = (
 )
 GAINS_SUBJECT: Final = NEW.get_field("subjects", []).exists(
     "one", lambda one: IS_NEW | ~one.is_in(OLD.get_field("subjects", []))
+)
+_RULE_WRITES_CEL: Final = (
+    f"rule.?verbs.orValue([]).exists(verb, verb in {quote_string_list(CHANGING_VERBS)})"
 )
 
 
@@ -79,6 +91,33 @@ def evaluate_role_binding(context: RuleContext) -> Finding:
     )
     if gives is None or not (gives.in_any_namespace or _grant_covers_privileged_account(context)):
         return None
+    return None if _adds_only_registered_agents(context) else BINDING_DENIAL
+
+
+def evaluate_pod_grant(context: RuleContext) -> Finding:
+    namespace = context.snapshot.namespaces.get(context.request.namespace)
+    if namespace and enforces_pod_security(namespace.labels):
+        return None
+    return POD_GRANT_DENIAL if can_start_pods(_list_granted_rules(context)) else None
+
+
+def evaluate_cluster_grant(context: RuleContext) -> Finding:
+    """A ClusterRole counts without a binding, since it may be bound before it gets its rules."""
+    return CLUSTER_GRANT_DENIAL if can_write(_list_granted_rules(context)) else None
+
+
+def _list_granted_rules(context: RuleContext) -> tuple[PolicyRule, ...]:
+    """The rules that a written role or binding may give to somebody who is not an agent."""
+    role = context.request.object
+    if context.request.resource in BINDINGS:
+        role = None if _adds_only_registered_agents(context) else context.related_object
+    _, rules = parse_role(role or {})
+    return rules
+
+
+def _adds_only_registered_agents(context: RuleContext) -> bool:
+    """Whether all new subjects of the binding are agents, to whom the same rules apply."""
+    request = context.request
     newcomers = [
         each
         for each in get_list(request.object, "subjects")
@@ -96,12 +135,12 @@ def evaluate_role_binding(context: RuleContext) -> Finding:
     ]
     users += [UserInfo("", groups=frozenset({group})) for group in bound.groups]
     recipients = map(context.snapshot.identify, users)
-    if all(isinstance(each, Agent) and each.is_registered for each in recipients):
+    return all(isinstance(each, Agent) and each.is_registered for each in recipients)
+
+
+def get_referenced_role(request: Request) -> Target | None:
+    if request.resource not in BINDINGS:
         return None
-    return BINDING_DENIAL
-
-
-def get_referenced_role(request: Request) -> Target:
     name = get_string(request.object, "roleRef", "name")
     if get_string(request.object, "roleRef", "kind") == "Role":
         return Target(RBAC, "v1", "roles", name, request.namespace)
@@ -134,6 +173,30 @@ def render_privileged_binding_cel(inputs: RuleFilterInputs) -> str:
     name, privileged_accounts = "object.roleRef.name", inputs.privileged_accounts
     wide = f"{inputs.render_in_list_cel(privileged_accounts.any_namespace_roles, name)} || {_render_privileged_namespace_cel(inputs)} && {inputs.render_in_list_cel(privileged_accounts.cluster_wide_roles - privileged_accounts.any_namespace_roles, name)}"
     return f'(object.roleRef.kind == "ClusterRole" ? {wide} : {inputs.render_namespaced_name_match_cel(privileged_accounts.roles, name)})'
+
+
+def render_pod_grant_cel(inputs: RuleFilterInputs) -> str:
+    """Return CEL that checks whether the role or binding may grant starting pods."""
+    starts_pods = _render_grants_any_permission_cel(POD_STARTING_PERMISSIONS)
+    roles = inputs.privileged_accounts.pod_starting_roles
+    return _render_grant_cel(inputs, f"{_RULE_WRITES_CEL} && {starts_pods}", roles)
+
+
+def render_cluster_grant_cel(inputs: RuleFilterInputs) -> str:
+    """Return CEL that checks whether the role or binding may grant a write."""
+    roles = inputs.privileged_accounts.writing_cluster_roles
+    return _render_grant_cel(inputs, _RULE_WRITES_CEL, roles)
+
+
+def _render_grant_cel(inputs: RuleFilterInputs, rule_cel: str, roles: Collection[RoleRef]) -> str:
+    """Return CEL that matches a role with such a `rule`, and a binding of one of `roles`."""
+    name = "object.roleRef.name"
+    cluster_roles = {role.name for role in roles if not role.namespace}
+    namespaced_roles = {(role.namespace, role.name) for role in roles if role.namespace}
+    binds_cluster_role = inputs.render_in_list_cel(cluster_roles, name)
+    binds_role = inputs.render_namespaced_name_match_cel(namespaced_roles, name)
+    binds = f'object.roleRef.kind == "ClusterRole" ? {binds_cluster_role} : {binds_role}'
+    return f"(has(object.roleRef) ? ({binds}) : object.rules.exists(rule, {rule_cel}))"
 
 
 def _render_privileged_namespace_cel(inputs: RuleFilterInputs) -> str:

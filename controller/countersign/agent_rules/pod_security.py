@@ -1,11 +1,12 @@
 """Evaluates changes to the labels with which a namespace enforces a Pod Security level.
 
 Other rules keep host access from an agent's own pods. Only Pod Security keeps it from the pods that
-others create for the agent, such as a CI runner.
+others create for the agent, such as a CI runner. So permissions.py asks whether it is enforced.
 
 Existing signatures cannot be migrated, so never change the digest that this module computes.
 """
 
+from collections.abc import Mapping
 from typing import Final
 
 from countersign.agent_rules import acts
@@ -40,6 +41,11 @@ Adding a version to an enforced level counts too, since it replaces the default,
 a first level of `privileged`, since it replaces the cluster's default level, which we cannot read.
 Another first level does not count, since the other levels keep pods off the host in every version.
 """
+
+
+def enforces_pod_security(labels: Mapping[str, str]) -> bool:
+    """Whether a namespace with these labels keeps its pods off the node."""
+    return labels.get(_LEVEL) in ("baseline", "restricted")
 
 
 def evaluate_label_change(context: RuleContext) -> Finding:

@@ -54,6 +54,8 @@ class RuleLookup(Enum):
 
     CONSUMERS = auto()
     """The Kustomizations and HelmReleases that deploy from the requested source."""
+    NAMESPACE = auto()
+    """The request's namespace, which the snapshot otherwise takes from the cache."""
     OWNERS = auto()
     """The owners that the written object names, and what would be deleted with it and with them."""
     SUSPENSION = auto()
@@ -138,7 +140,7 @@ class AgentRule:
 
     So it should match every request that `evaluator` would not allow.
     """
-    reads: Callable[[Request], Target] | None = None
+    reads: Callable[[Request], Target | None] | None = None
     """Names an object that the webhook must read for this rule, such as the pod of an `exec`."""
     account: CelTerm | None = None
     """The ServiceAccount whose permissions the agent would gain.

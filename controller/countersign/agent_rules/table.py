@@ -398,6 +398,25 @@ _AGENT_RULES: Final = (
         permissions.render_privileged_binding_cel,
         reads=permissions.get_referenced_role,
     ),
+    AgentRule(
+        "PodGrant",
+        [ResourceRule(RBAC, ["rolebindings", "roles"], _WRITE)],
+        permissions.POD_GRANT_DENIAL,
+        permissions.CHANGES_GRANTS | permissions.GAINS_SUBJECT,
+        permissions.evaluate_pod_grant,
+        permissions.render_pod_grant_cel,
+        reads=permissions.get_referenced_role,
+        lookup=RuleLookup.NAMESPACE,
+    ),
+    AgentRule(
+        "ClusterGrant",
+        [ResourceRule(RBAC, ["clusterrolebindings", "clusterroles"], _WRITE)],
+        permissions.CLUSTER_GRANT_DENIAL,
+        permissions.CHANGES_GRANTS | permissions.GAINS_SUBJECT,
+        permissions.evaluate_cluster_grant,
+        permissions.render_cluster_grant_cel,
+        reads=permissions.get_referenced_role,
+    ),
     # These rules stop an agent from making Flux or Argo CD apply or prune on its behalf. The rule
     # `Resume` comes first, because the last matching rule that requires approval defines what
     # reviewers approve, and the later rules cover the whole spec.

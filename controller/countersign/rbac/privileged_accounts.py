@@ -15,7 +15,7 @@ from countersign.api.built_in_groups import BUILT_IN_GROUPS
 from countersign.api.data_owners import DATA_OWNERS, GITOPS_KINDS
 from countersign.api.deployers import SOURCES
 from countersign.api.names import GROUP, RBAC
-from countersign.api.pod_kinds import REVISIONS
+from countersign.api.pod_kinds import POD_CREATING_KINDS, REVISIONS
 from countersign.api.protected_kinds import (
     AUTOSCALERS,
     DELETIONS,
@@ -168,6 +168,25 @@ COMMON_PRIVILEGED_PERMISSIONS: Final = (
     *(right for bypass in _PRIVILEGED_BYPASSES for right in bypass.permissions),
 )
 """Most roles that make a ServiceAccount privileged grant at least one of these."""
+POD_STARTING_PERMISSIONS: Final = (
+    # An update of a pod cannot add access to the node.
+    *(
+        _build_permission(kind, ("create",) if kind.resource == "pods" else WRITE_VERBS)
+        for kind in POD_CREATING_KINDS
+    ),
+    RbacPermission("", ("pods/ephemeralcontainers",), _UPDATE_VERBS, namespaced=True),
+)
+"""The permissions to start a container that has access to its node, unless Pod Security denies it.
+"""
+CHANGING_VERBS: Final = (*WRITE_VERBS, *DELETE_VERBS, ANY)
+
+
+def can_start_pods(rules: Iterable[PolicyRule]) -> bool:
+    return find_most_severe_permission_of_role(rules, POD_STARTING_PERMISSIONS) is not None
+
+
+def can_write(rules: Iterable[PolicyRule]) -> bool:
+    return any(not rule.verbs.isdisjoint(CHANGING_VERBS) for rule in rules)
 
 
 def list_privileged_permissions(
@@ -254,6 +273,10 @@ class PrivilegedAccounts:
     They are those in `cross_namespace`, those with a cloud account, and those with a privileged
     ServiceAccount that has a direct bypass.
     """
+    pod_starting_roles: frozenset[RoleRef] = frozenset()
+    """The Roles and ClusterRoles for which `can_start_pods` is true."""
+    writing_cluster_roles: frozenset[RoleRef] = frozenset()
+    """The ClusterRoles for which `can_write` is true."""
 
     def is_privileged(self, namespace: str, name: str) -> bool:
         return not self.accounts.isdisjoint({(namespace, name), (namespace, ANY), ALL_ACCOUNTS})
@@ -439,6 +462,10 @@ def find_privileged_accounts(
         ),
         roles=_select_namespaced_roles(privileged_roles, search.namespaces),
         unapprovable_namespaces=frozenset(unapprovable | cross_namespace),
+        pod_starting_roles=frozenset(ref for ref in roles if can_start_pods(roles[ref])),
+        writing_cluster_roles=frozenset(
+            ref for ref in roles if not ref.namespace and can_write(roles[ref])
+        ),
     )
 
 
@@ -508,7 +535,7 @@ def _select_permissions_in_api_groups(
     )
 
 
-@lru_cache(maxsize=4)
+@lru_cache(maxsize=8)
 def _index_by_api_group(
     permissions: tuple[RbacPermission, ...],
 ) -> Mapping[str, Sequence[tuple[int, RbacPermission]]]:

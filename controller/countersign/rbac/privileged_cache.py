@@ -15,7 +15,7 @@ from countersign.rbac.access_review import AccessReviewClient
 from countersign.rbac.assess import build_service_account_user
 from countersign.rbac.bypasses import RbacPermission
 from countersign.rbac.cache import RbacCache
-from countersign.rbac.evaluate import ANY, RbacRequest
+from countersign.rbac.evaluate import ANY, RbacRequest, RoleRef
 from countersign.rbac.index import RbacIndexCache
 from countersign.rbac.privileged_accounts import (
     ALL_ACCOUNTS,
@@ -30,8 +30,10 @@ from countersign.rbac.privileged_index import PrivilegedAccountIndex
 
 MAX_STATUS_LINES: Final = 20
 _ANY: Final = frozenset({ANY})
+_PAIRS: Final = frozenset({ALL_ACCOUNTS})
+_ROLES: Final = frozenset({RoleRef("", ANY), RoleRef(ANY, ANY)})
 ALL_PRIVILEGED: Final = PrivilegedAccounts(
-    (), frozenset({ALL_ACCOUNTS}), _ANY, _ANY, _ANY, _ANY, frozenset({ALL_ACCOUNTS}), _ANY
+    (), _PAIRS, _ANY, _ANY, _ANY, _ANY, _PAIRS, _ANY, _ROLES, _ROLES
 )
 """Used while roles and bindings cannot be read: any ServiceAccount may be privileged."""
 

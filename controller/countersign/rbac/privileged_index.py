@@ -31,6 +31,8 @@ from countersign.rbac.privileged_accounts import (
     PrivilegedRole,
     PrivilegeReason,
     SeverityKey,
+    can_start_pods,
+    can_write,
     find_most_severe_permission_of_role,
     list_bound_service_accounts,
     list_privileged_permissions,
@@ -105,8 +107,11 @@ class PrivilegedAccountIndex:
         self._bypassing: set[str] = set()
         self._role_names: dict[str, frozenset[NamespacedName]] = {}
         self._privileged_roles: set[NamespacedName] = set()
+        self._pod_starting_roles: set[RoleRef] = set()
+        self._writing_cluster_roles: set[RoleRef] = set()
         self._result: PrivilegedAccounts | None = None
         for role, rules in roles.items():
+            self._update_role_sets(role, rules)
             self._set_role(role, rules)
         for binding in bindings:
             self._add_binding(binding)
@@ -115,7 +120,8 @@ class PrivilegedAccountIndex:
     def apply(self, change: RbacChange) -> bool:
         """Apply an RBAC change, and return whether the result may have changed."""
         if isinstance(change, RoleChange):
-            matters = self._set_role(change.role, change.rules)
+            matters = self._update_role_sets(change.role, change.rules)
+            matters |= self._set_role(change.role, change.rules)
         else:
             removed = change.old is not None and self._remove_binding(change.old)
             added = change.new is not None and self._add_binding(change.new)
@@ -144,6 +150,8 @@ class PrivilegedAccountIndex:
                 unapprovable_namespaces=self._always_privileged
                 | self._cross_namespace
                 | self._bypassing,
+                pod_starting_roles=frozenset(self._pod_starting_roles),
+                writing_cluster_roles=frozenset(self._writing_cluster_roles),
             )
         return self._result
 
@@ -162,6 +170,19 @@ class PrivilegedAccountIndex:
 
     def _get_role(self, role: RoleRef) -> _IndexedRole | None:
         return self._roles.get(role.namespace, {}).get(role.name)
+
+    def _update_role_sets(self, role: RoleRef, rules: Sequence[PolicyRule]) -> bool:
+        """Update the sets of roles that depend on no binding, and return whether one changed."""
+        has_changed = False
+        for members, is_member in (
+            (self._pod_starting_roles, can_start_pods(rules)),
+            (self._writing_cluster_roles, not role.namespace and can_write(rules)),
+        ):
+            if is_member != (role in members):
+                members.symmetric_difference_update({role})
+                self._result = None
+                has_changed = True
+        return has_changed
 
     def _set_role(self, role: RoleRef, rules: Sequence[PolicyRule]) -> bool:
         # The cache must not keep large roles alive.

@@ -9,7 +9,7 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 
 from countersign.agent_rules.deletion_triggers import list_rules
-from countersign.agent_rules.rule import AgentRule
+from countersign.agent_rules.rule import AgentRule, RuleLookup
 from countersign.agent_rules.table import RULES
 from countersign.api.deletion_triggers import DELETION_TRIGGERS, DeletionTrigger
 from countersign.api.history import get_history_namespace
@@ -96,18 +96,20 @@ class AgentRuleEvaluator:
         self, request: Request, *, timeout: float
     ) -> AdmissionAnswer | ApprovableAccess:
         """Evaluate the matching rules after a live read (invariant 6). Raises CannotDecideError."""
-        query = LiveReadQuery(requester=request.user.username)
+        rules = self.find_matching_rules(request)
+        needs_namespace = any(rule.lookup is RuleLookup.NAMESPACE for rule in rules)
+        namespace = request.namespace if needs_namespace else ""
+        query = LiveReadQuery(requester=request.user.username, namespace=namespace)
         try:
             async with asyncio.timeout(timeout):
                 live_read = await self._live.read_live(query, timeout=timeout)
-                return await self._evaluate(request, live_read.snapshot, timeout)
+                return await self._evaluate(rules, request, live_read.snapshot, timeout)
         except TimeoutError as error:
             raise CannotDecideError("reading what the agent rules need took too long.") from error
 
     async def _evaluate(
-        self, request: Request, snapshot: Snapshot, timeout: float
+        self, rules: Sequence[AgentRule], request: Request, snapshot: Snapshot, timeout: float
     ) -> AdmissionAnswer | ApprovableAccess:
-        rules = self.find_matching_rules(request)
         # During a rolling upgrade, the next release's operator may already have compiled a rule
         # into the webhook configuration that this webhook pod does not have.
         if not rules:

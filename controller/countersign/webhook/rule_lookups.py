@@ -66,9 +66,9 @@ class RuleLookups:
         """Read the object that `rule.reads` names, and find the ServiceAccount that is used."""
         related = None
         read_error = ""
-        if rule.reads:
+        if rule.reads and (target := rule.reads(request)):
             try:
-                related = await self._live.read_target(rule.reads(request), timeout=timeout)
+                related = await self._live.read_target(target, timeout=timeout)
             except UnreadableObjectError as error:
                 read_error = str(error)
         account = ""
@@ -88,6 +88,8 @@ class RuleLookups:
     async def evaluate(self, rule: AgentRule, context: RuleContext, timeout: float) -> Finding:
         """Add to the result of `build_context` what else the rule needs, and evaluate the rule."""
         match rule.lookup:
+            case RuleLookup.NAMESPACE:  # The live read has put it into the snapshot.
+                return rule.evaluate_request(context)
             case RuleLookup.OWNERS:
                 context = await add_owners(self._live, context, self._clock.now(), timeout)
                 return rule.evaluate_request(context)

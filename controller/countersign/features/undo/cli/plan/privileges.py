@@ -160,8 +160,7 @@ def _find_agent_rule_violation(access: LiveAccess, request: Request) -> str:
 
 def _build_rule_context(access: LiveAccess, rule: AgentRule, request: Request) -> RuleContext:
     related_object = None
-    if rule.reads:
-        target = rule.reads(request)
+    if rule.reads and (target := rule.reads(request)):
         related_object = access.get_objects(target.resource).get((target.namespace, target.name))
     account = ""
     if rule.account:
