@@ -603,6 +603,39 @@ def test_doctor_warns_about_deployments_with_unready_replicas():
     assert said.remedy.startswith("check its pods with `kubectl -n guards get pods")
 
 
+@pytest.mark.parametrize("replicas", [2, 0])
+@pytest.mark.parametrize("name", ["countersign-webhook", "countersign-operator"])
+def test_doctor_fails_first_if_the_webhook_or_the_operator_has_no_ready_pod(name, replicas):
+    down = build_object("Deployment", name, {"replicas": replicas}, namespace="guards")
+    findings = collect_findings(build_cluster(down, says=UNANSWERED), NOW)
+    first, _dry_run = get_messages(findings, FindingState.FAILED)
+    assert first.startswith(f"Not all pods are ready: {name} (0 of {replicas}).")
+
+
+@pytest.mark.parametrize(
+    ("excluded", "labels", "state"),
+    [
+        (["staging", "qa"], {}, FindingState.OK),
+        (["staging"], {}, FindingState.CHECK),
+        ([], {}, FindingState.CHECK),
+        (["staging", "qa"], {"app.kubernetes.io/part-of": "countersign"}, FindingState.CHECK),
+    ],
+)
+def test_audit_mode_is_no_warning_for_a_teams_namespaces_that_default_excludes(
+    excluded, labels, state
+):
+    tier = {"tier": "free"}
+    free = build_environment("free", mode="Audit", namespaces={"selector": {"matchLabels": tier}})
+    free["metadata"]["labels"] = labels
+    there = build_cluster(
+        build_environment(namespaces={"exclude": excluded}),
+        free,
+        *(build_object("Namespace", name, labels=tier) for name in ("staging", "qa")),
+    )
+    [found] = [each for each in collect_findings(there, NOW) if "Audit mode" in each.message]
+    assert found.state is state
+
+
 @pytest.mark.parametrize("path", ["/var/log/calico/cni", "/"])
 def test_doctor_does_not_mistake_every_host_path_daemon_set_for_a_log_collector(path):
     assert (

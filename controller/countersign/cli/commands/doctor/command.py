@@ -39,7 +39,6 @@ from countersign.cli.commands.doctor.gitops import (
 from countersign.cli.commands.doctor.labels import check_agent_objects_get_labelled
 from countersign.cli.commands.doctor.output import show_findings, show_summary
 from countersign.cli.commands.doctor.setup import (
-    AUDIT_REMEDY,
     MAX_NAMES_LISTED,
     ClusterCheck,
     ClusterObjects,
@@ -147,7 +146,7 @@ def doctor_command(
 def collect_findings(
     cluster: KubectlClient, now: datetime, checks: Sequence[ClusterCheck] = ()
 ) -> list[Finding]:
-    """Runs all checks of the cluster, and returns the result of the dry-run deletion first.
+    """Runs all checks of the cluster. Unready pods come first, and then the dry-run deletion.
 
     1. Read the objects that several checks need. If Countersign is uninstalled, report only that.
     2. Derive the inputs of the checks from these objects.
@@ -158,6 +157,7 @@ def collect_findings(
     from countersign.cli.cluster.access import fetch_rbac  # noqa: PLC0415  # Imported lazily, like the next
     from countersign.cli.commands.doctor.namespaces import (  # noqa: PLC0415  # Imported lazily, like the next
         check_agents_list_their_namespaces,
+        check_audit_mode,
         check_pod_security,
     )
     from countersign.cli.commands.doctor.people import check_people  # noqa: PLC0415  # Imported lazily, like the next
@@ -253,7 +253,7 @@ def collect_findings(
     proof = check_deletion_is_denied(cluster, objects, namespaces_to_avoid)
     has_proof_failed = proof.state is FindingState.FAILED
     operator_warnings = list(check_operator_running(leases, own_namespace, now))
-    findings = [proof, *operator_warnings, *check_pods_ready(own_deployments, own_namespace)]
+    findings = [*check_pods_ready(own_deployments, own_namespace), proof, *operator_warnings]
     # If the dry-run deletion showed that protection does not work, do not report that people's
     # requests require approval.
     if not (has_proof_failed and people_finding.state is FindingState.OK):
@@ -265,6 +265,7 @@ def collect_findings(
         *check_agent_service_accounts(missing_accounts, accounts),
         *check_unregistered_agents(objects, rbac),
         *_check_status_conditions(list(map(read_environment, environments)), "environment"),
+        *check_audit_mode(objects),
         *warn_of_environments_without_namespaces(
             sorted(empty_environments - {_SYSTEM_ENVIRONMENT})
         ),
@@ -341,12 +342,6 @@ def _list_status_findings(view: AgentView | EnvironmentView, kind_label: str) ->
     for condition_type, condition in view.conditions.by_type.items():
         if finding := _convert_condition_to_finding(condition_type, condition):
             yield finding
-    if isinstance(view, EnvironmentView) and view.is_audit:
-        yield Finding(
-            FindingState.CHECK,
-            "It is in Audit mode, so changes that would require approval are recorded and allowed.",
-            AUDIT_REMEDY,
-        )
 
 
 def _convert_condition_to_finding(

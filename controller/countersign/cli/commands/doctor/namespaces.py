@@ -4,22 +4,45 @@ import shlex
 from collections.abc import Iterable, Iterator, Sequence
 from typing import Final
 
-from countersign.api.names import MANUAL
-from countersign.api.v1alpha1 import parse_agent_identity
-from countersign.api.views import AgentView, read_agent
+from countersign.agent_rules.pod_security import enforces_pod_security
+from countersign.api.names import DEFAULT_ENVIRONMENT, MANUAL
+from countersign.api.v1alpha1 import parse_agent_identity, parse_environment, parse_namespace
+from countersign.api.views import AgentView, read_agent, read_environment
 from countersign.cli.cluster.access import RbacObjects, list_agent_grants
 from countersign.cli.commands.doctor.setup import (
+    AUDIT_REMEDY,
     MAX_NAMES_LISTED,
     ClusterObjects,
     Finding,
     FindingState,
 )
 from countersign.cli.registering.agent_setup import AGENTS_NAMESPACE
-from countersign.kube.document import get_name, get_string
+from countersign.kube.document import get_name, get_string_map
 from countersign.kube.words import format_truncated_list
 from countersign.rbac.evaluate import Grant, find_permission_scopes
 
 _LEVEL_LABEL: Final = "pod-security.kubernetes.io/enforce"
+
+
+def check_audit_mode(objects: ClusterObjects) -> Iterator[Finding]:
+    """Warns of environments in Audit mode, unless `default` excludes all their namespaces.
+
+    Such an environment is no trial. It keeps `undo` working where agents need no approval.
+    """
+    environments = {get_name(each): parse_environment(each) for each in objects.environments}
+    default = environments.get(DEFAULT_ENVIRONMENT)
+    excluded = set(default.exclude if default else ())
+    namespaces = list(map(parse_namespace, objects.namespaces))
+    for view in map(read_environment, objects.environments):
+        if not view.is_audit:
+            continue
+        covers = environments[view.name].covers_namespace
+        covered = {each.meta.name for each in namespaces if covers(each.meta.name, each.labels)}
+        message = f"environment {view.name}: It is in Audit mode, so changes that would require approval are recorded and allowed."
+        if covered and covered <= excluded and not view.is_from_chart:
+            yield Finding(FindingState.OK, message)
+        else:
+            yield Finding(FindingState.CHECK, message, AUDIT_REMEDY)
 
 
 def check_pod_security(objects: ClusterObjects, rbac: RbacObjects | None) -> Iterator[Finding]:
@@ -37,8 +60,7 @@ def check_pod_security(objects: ClusterObjects, rbac: RbacObjects | None) -> Ite
         granted_in.update(scope.namespace for scope in scopes if not scope.names)
     exposed = set()
     for namespace in objects.namespaces:
-        level = get_string(namespace, "metadata", "labels", _LEVEL_LABEL)
-        if level not in ("baseline", "restricted"):
+        if not enforces_pod_security(get_string_map(namespace, "metadata", "labels")):
             exposed.add(get_name(namespace))
     if "" not in granted_in:  # "" stands for all namespaces
         exposed &= granted_in
@@ -46,7 +68,7 @@ def check_pod_security(objects: ClusterObjects, rbac: RbacObjects | None) -> Ite
     if exposed:
         yield Finding(
             FindingState.CHECK,
-            f"Agents may create pods in namespaces whose Pod Security label enforces neither baseline nor restricted: {format_truncated_list(sorted(exposed), MAX_NAMES_LISTED)}. Without Pod Security, an agent can let another ServiceAccount start a pod with access to the node.",
+            f"Agents may create pods in namespaces whose Pod Security label enforces neither baseline nor restricted: {format_truncated_list(sorted(exposed), MAX_NAMES_LISTED)}. Without Pod Security, an agent can start a pod with access to the node through a ServiceAccount that may create pods.",
             f"first check whether the cluster has a default level, because a label below it would weaken it. Then set the label {_LEVEL_LABEL} to baseline or restricted. Where pods need host access, as in kube-system, remove the agents' permissions instead",
         )
 

@@ -25,6 +25,7 @@ _LEASE_STALE_AFTER: Final = timedelta(minutes=1)
 """The operator renews its Lease every few seconds. The rest of this time allows for clock skew."""
 MAX_NAMES_LISTED: Final = 3  # The maximum number of names in one message
 AUDIT_REMEDY: Final = f"when your trial is over, set its spec.mode to Enforce: {MANUAL}installation/roll-out-gradually.md"
+_ESSENTIAL_DEPLOYMENTS: Final = ("countersign-operator", "countersign-webhook")
 _NODE_LOG_PATHS: Final = frozenset(
     {"/var/log", "/var/log/pods", "/var/log/containers", "/var/lib/docker/containers"}
 )
@@ -242,28 +243,26 @@ def check_operator_running(
 
 
 def check_pods_ready(deployments: Iterable[JsonObject], own_namespace: str) -> Iterator[Finding]:
-    """Warns of replicas that are not ready.
+    """Fails if the webhook or the operator has no ready pod, and warns of other unready replicas.
 
     One replica is enough to serve, so no other check would show that the second is down.
     """
-    counted = [
-        (
-            each,
-            get_mapping(each, "status").get("readyReplicas", 0),
-            get_mapping(each, "spec").get("replicas", 1),
-        )
-        for each in deployments
-    ]
-    if missing := [
-        f"{get_name(each)} ({ready} of {wanted})"
-        for each, ready, wanted in counted
-        if ready < wanted
-    ]:
-        remedy = f"check its pods with `kubectl -n {own_namespace} get pods`, and see {MANUAL}operations.md#countersignreplicadown"
+    state = FindingState.CHECK
+    missing = []
+    for deployment in deployments:
+        name = get_name(deployment)
+        ready = get_mapping(deployment, "status").get("readyReplicas", 0)
+        wanted = get_mapping(deployment, "spec").get("replicas", 1)
+        is_down = not ready and name in _ESSENTIAL_DEPLOYMENTS
+        if is_down:
+            state = FindingState.FAILED
+        if is_down or ready < wanted:
+            missing.append(f"{name} ({ready} of {wanted})")
+    if missing:
         yield Finding(
-            FindingState.CHECK,
+            state,
             f"Not all pods are ready: {', '.join(missing)}. Without a ready webhook, every protected change is denied.",
-            remedy,
+            f"check its pods with `kubectl -n {own_namespace} get pods`, and see {MANUAL}operations.md#countersignreplicadown",
         )
 
 
