@@ -745,10 +745,10 @@ admissionObjects:
         || (request.operation in ["UPDATE"]
         && kind in ["persistentvolumeclaims"])
         && object.metadata.?managedFields.orValue([]).exists(entry, entry.?manager.orValue("") in ["k3s",
-        "kube-controller-manager"]
+        "kube-controller-manager", "kubelite"]
         && entry.?fieldsV1[?"f:spec"][?"f:accessModes"].hasValue())
         && !oldObject.metadata.?managedFields.orValue([]).exists(entry, entry.?manager.orValue("") in ["k3s",
-        "kube-controller-manager"]
+        "kube-controller-manager", "kubelite"]
         && entry.?fieldsV1[?"f:spec"][?"f:accessModes"].hasValue())
         || (request.operation in ["UPDATE"]
         && kind in ["applications", "applicationsets", "cassandradatacenters", "cephblockpools", "cephclusters",
@@ -1465,6 +1465,78 @@ admissionObjects:
         "system:controller:volumeattributesclass-protection-controller", "system:kube-controller-manager",
         "system:kubelet-api-admin", "system:node-problem-detector"] : (request.?namespace.orValue("") in []
         || request.?namespace.orValue("") + "/" + object.roleRef.name in ["countersign/countersign-operator"]))
+        || (kind in ["rolebindings", "roles"])
+        && (!(object.?rules.orValue(null) == null)
+        && ((oldObject == null
+        || object.?rules != oldObject.?rules)
+        || object.?metadata.labels.orValue({}).exists(key, !(["helm.sh/", "app.kubernetes.io/",
+        "kube-countersign.dev/agent"].exists(p, key.startsWith(p)))
+        && !(key in oldObject.?metadata.labels.orValue({})
+        && object.?metadata.labels.orValue({})[?key].orValue("") == oldObject.?metadata.labels.orValue({})[?key].orValue(""))))
+        || object.?subjects.orValue([]).exists(one, (oldObject == null
+        || !(one in oldObject.?subjects.orValue([])))))
+        && (has(object.roleRef) ? (object.roleRef.kind == "ClusterRole" ? object.roleRef.name in ["admin", "cluster-admin",
+        "countersign-agent", "countersign-agent-builtin", "countersign-undo", "countersign-undo-namespace", "edit",
+        "system:aggregate-to-edit", "system:controller:cronjob-controller", "system:controller:daemon-set-controller",
+        "system:controller:deployment-controller", "system:controller:generic-garbage-collector",
+        "system:controller:job-controller", "system:controller:persistent-volume-binder",
+        "system:controller:replicaset-controller", "system:controller:replication-controller",
+        "system:controller:statefulset-controller", "system:node"] : (request.?namespace.orValue("") in []
+        || request.?namespace.orValue("") + "/" + object.roleRef.name in [])) : object.rules.exists(rule,
+        rule.?verbs.orValue([]).exists(verb, verb in ["create", "update", "patch", "delete", "deletecollection", "*"])
+        && " pods create; podtemplates,replicationcontrollers create,patch,update;apps
+        controllerrevisions,daemonsets,deployments,replicasets,statefulsets create,patch,update;batch cronjobs,jobs
+        create,patch,update;argoproj.io cronworkflows,rollouts,workflows create,patch,update;helm.toolkit.fluxcd.io helmreleases
+        create,patch,update;keda.sh scaledjobs create,patch,update;kustomize.toolkit.fluxcd.io kustomizations
+        create,patch,update;serving.knative.dev services create,patch,update;sparkoperator.k8s.io sparkapplications
+        create,patch,update;tekton.dev pipelineruns,taskruns create,patch,update; */ephemeralcontainers,pods/ephemeralcontainers
+        patch,update".split(";").exists(right, rule.?apiGroups.orValue([]).exists(one, one == "*"
+        || one in right.split(" ")[0].split(","))
+        && rule.?resources.orValue([]).exists(one, one == "*"
+        || one in right.split(" ")[1].split(","))
+        && rule.?verbs.orValue([]).exists(one, one == "*"
+        || one in right.split(" ")[2].split(",")))))
+        || (kind in ["clusterrolebindings", "clusterroles"])
+        && (!(object.?rules.orValue(null) == null)
+        && ((oldObject == null
+        || object.?rules != oldObject.?rules)
+        || object.?metadata.labels.orValue({}).exists(key, !(["helm.sh/", "app.kubernetes.io/",
+        "kube-countersign.dev/agent"].exists(p, key.startsWith(p)))
+        && !(key in oldObject.?metadata.labels.orValue({})
+        && object.?metadata.labels.orValue({})[?key].orValue("") == oldObject.?metadata.labels.orValue({})[?key].orValue(""))))
+        || object.?subjects.orValue([]).exists(one, (oldObject == null
+        || !(one in oldObject.?subjects.orValue([])))))
+        && (has(object.roleRef) ? (object.roleRef.kind == "ClusterRole" ? object.roleRef.name in ["admin", "cluster-admin",
+        "countersign-agent", "countersign-agent-builtin", "countersign-agent-owner", "countersign-agent-requests",
+        "countersign-agent-secrets", "countersign-break-glass", "countersign-history", "countersign-operator",
+        "countersign-reviewer", "countersign-suspend", "countersign-undo", "countersign-undo-namespace", "countersign-webhook",
+        "edit", "system:aggregate-to-admin", "system:aggregate-to-edit", "system:auth-delegator", "system:basic-user",
+        "system:certificates.k8s.io:certificatesigningrequests:nodeclient",
+        "system:certificates.k8s.io:certificatesigningrequests:selfnodeclient", "system:controller:attachdetach-controller",
+        "system:controller:certificate-controller", "system:controller:clusterrole-aggregation-controller",
+        "system:controller:cronjob-controller", "system:controller:daemon-set-controller",
+        "system:controller:deployment-controller", "system:controller:device-taint-eviction-controller",
+        "system:controller:disruption-controller", "system:controller:endpoint-controller",
+        "system:controller:endpointslice-controller", "system:controller:endpointslicemirroring-controller",
+        "system:controller:ephemeral-volume-controller", "system:controller:expand-controller",
+        "system:controller:generic-garbage-collector", "system:controller:horizontal-pod-autoscaler",
+        "system:controller:job-controller", "system:controller:legacy-service-account-token-cleaner",
+        "system:controller:namespace-controller", "system:controller:node-controller",
+        "system:controller:persistent-volume-binder", "system:controller:pod-garbage-collector",
+        "system:controller:pv-protection-controller", "system:controller:pvc-protection-controller",
+        "system:controller:replicaset-controller", "system:controller:replication-controller",
+        "system:controller:resource-claim-controller", "system:controller:resourcequota-controller",
+        "system:controller:root-ca-cert-publisher", "system:controller:route-controller",
+        "system:controller:selinux-warning-controller", "system:controller:service-account-controller",
+        "system:controller:service-cidrs-controller", "system:controller:service-controller",
+        "system:controller:statefulset-controller", "system:controller:ttl-after-finished-controller",
+        "system:controller:ttl-controller", "system:controller:validatingadmissionpolicy-status-controller",
+        "system:controller:volumeattributesclass-protection-controller", "system:kube-controller-manager",
+        "system:kube-scheduler", "system:kubelet-api-admin", "system:node", "system:node-bootstrapper",
+        "system:node-problem-detector", "system:node-proxier", "system:persistent-volume-provisioner",
+        "system:volume-scheduler"] : (request.?namespace.orValue("") in []
+        || request.?namespace.orValue("") + "/" + object.roleRef.name in [])) : object.rules.exists(rule,
+        rule.?verbs.orValue([]).exists(verb, verb in ["create", "update", "patch", "delete", "deletecollection", "*"])))
         || (kind in ["controllerrevisions"])
         || (kind in ["cronjobs", "daemonsets", "deployments", "jobs", "pods", "podtemplates", "replicasets",
         "replicationcontrollers", "statefulsets"])
