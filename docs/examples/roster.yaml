@@ -12,6 +12,8 @@ teams:
   namespaces:
   - payments
   - payments-staging
+  # Lets them use Helm, and so read, change and delete every Secret there. The default is false.
+  helm: true
   # `usernames` are those that `kubectl auth whoami` can show for the person.
   # Whoever has `keys` is also a reviewer. A key is the line in a file such as ~/.ssh/id_ed25519.pub.
   # A key that expires, such as a passkey, is {publicKey: LINE, notAfter: 2030-01-31T00:00:00Z}.

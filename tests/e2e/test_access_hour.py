@@ -118,8 +118,8 @@ def test_an_hour_with_helm_is_ended_undone_and_audited(cluster, hour, tmp_path):
     hour.run("alice", f"kubectl countersign {add}")
     hour.play("alice", "countersign protect")
     hour.play("alice", "create rolebinding")
-    secrets = f"--clusterrole countersign-agent-secrets --serviceaccount agents:{agent}"
-    hour.run("alice", f"kubectl create rolebinding {agent}-secrets -n {shop} {secrets}")
+    add = f"add agent {agent} -n {shop} --helm --sponsor {sponsor}@example.com --yes"
+    hour.run("alice", f"kubectl countersign {add}")
     hour.run(sponsor, f"kubectl countersign kubeconfig {agent} > {cluster.paths.user(agent)}")
     wait_for_admission_reload(cluster.api)
 
@@ -171,5 +171,6 @@ def test_an_hour_with_helm_is_ended_undone_and_audited(cluster, hour, tmp_path):
         hour.run(sponsor, "kubectl auth can-i patch changerequests -A")
 
     hour.play("alice", "delete rolebinding")
+    assert "countersign-agent" not in hour.run("alice", f"kubectl get rolebindings -n {shop}")
     hour.play("alice", "patch protectedenvironments")
     assert not hour.unplayed

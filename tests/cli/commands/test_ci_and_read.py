@@ -1,4 +1,4 @@
-"""Tests for `add agent --user`, `add agent --read` and `protect --exempt`."""
+"""Tests for `add agent` with --user, --read or --helm, and for `protect --exempt`."""
 
 import shlex
 
@@ -199,6 +199,13 @@ def test_user_must_match_no_reviewer_and_not_the_caller(cluster, run, command, u
         ("-n vault --read vault", 2, "lets the agent write there"),
         ("--read countersign -o yaml", 1, "Countersign's namespaces"),
         ("--read countersign-history", 1, "Countersign's namespaces"),
+        ("--helm", 2, "--helm needs -n"),
+        ("--helm --read vault", 2, "--helm needs -n"),
+        ("--helm --all-namespaces", 2, "--helm needs -n"),
+        ("--helm --account ci/bot", 2, "--helm needs -n"),
+        ("--helm -n shop -n kube-system -o yaml", 1, "Remove --helm, or -n kube-system."),
+        ("--helm -n countersign -o yaml", 1, "may not use Helm in countersign,"),
+        ("--helm -n countersign-history -o yaml", 1, "may not use Helm in countersign-history,"),
     ],
 )
 def test_bad_flags_of_add_agent_name_the_remedy(run, flags, status, says):
@@ -339,3 +346,28 @@ def test_read_fails_if_bindings_cannot_be_listed(cluster, run):
     listing = ("get", "rolebindings.rbac.authorization.k8s.io", "--all-namespaces")
     cluster.answers[listing] = KubectlError("no", "Error from server (Forbidden): forbidden")
     assert "unknown where the agent can write" in run("add agent bot --read vault", 1)
+
+
+@pytest.fixture
+def installed_in_guards(cluster):
+    operator = {"kind": "ServiceAccount", "namespace": "guards", "name": "countersign-operator"}
+    cluster.put(build_binding("countersign-operator", "countersign-operator", operator))
+
+
+@pytest.mark.usefixtures("installed_in_guards")
+@pytest.mark.parametrize(("flags", "agent"), [("", "bot"), ("--each {file}", "bot-frank")])
+def test_helm_binds_secrets_only_where_its_command_lets_the_agent_write(
+    cluster, run, tmp_path, flags, agent
+):
+    (tmp_path / "people").write_text("frank@example.com\n")
+    command = f"add agent bot {flags.format(file=tmp_path / 'people')}"
+    run(f"{command} -n web")
+    assert "deleting every Secret in shop." in run(f"{command} -n shop -n shop --read vault --helm")
+    bindings = list_bindings(cluster, agent)
+    assert [place for place, role in bindings if role == "countersign-agent-secrets"] == ["shop"]
+
+
+@pytest.mark.usefixtures("installed_in_guards")
+@pytest.mark.parametrize("namespace", ["kube-system", "guards", "guards-history"])
+def test_helm_finds_the_namespace_in_which_countersign_is_installed(run, namespace):
+    assert f"may not use Helm in {namespace}," in run(f"add agent bot -n {namespace} --helm", 1)

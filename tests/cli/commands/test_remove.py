@@ -64,6 +64,7 @@ def team(monkeypatch, capsys):
         build_agent_manifests("bot", ["bob"], allowed_namespaces=["a", "b"], users_who_may_run="x"),
         build_agent_manifests("bot", ["bob"], allowed_namespaces=["a"], read_namespaces=["b"]),
         build_agent_manifests("bot", ["bob"], read_namespaces=["a", "b"]),
+        build_agent_manifests("bot", ["bob"], allowed_namespaces=["a", "b"], helm_namespaces=["b"]),
         build_existing_account_manifests("bot", ["bob"], "ci/tools"),
         build_existing_account_manifests("bot", ["bob"], "ci/*"),
         [

@@ -1,3 +1,4 @@
+import re
 from contextlib import nullcontext
 from copy import deepcopy
 from threading import Lock
@@ -17,6 +18,8 @@ from tests.support.objects import get_software_key
 PENDING = "denied the request: WAITING FOR HUMAN SIGNATURES: some-request. Give this name"
 ANN = ("reviewers", "", "ann")
 ANNS_AGENT = ("agentidentities", "", "claude-ann")
+SECRETS = "countersign-agent-secrets"
+LEES_ACCOUNT = {"kind": "ServiceAccount", "namespace": "agents", "name": "claude-lee"}
 HAND_MADE_KEY = {"name": "spare", "publicKey": get_software_key("spare").public_key}
 
 
@@ -44,6 +47,7 @@ class Company:
         self.shop = {"ann": build_person("ann", "laptop", "desk"), "lee": build_person("lee")}
         self.sre = {"ben": build_person("ben", "ben"), "cem": build_person("cem", "cem")}
         self.teams = {"shop": (["shop"], self.shop), "sre": ([], self.sre)}
+        self.helm_teams = set()
         self.put(build_environment("default"))
         for name in ("shop", "vault"):
             self.put({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": name}})
@@ -91,6 +95,7 @@ class Company:
     def sync(self, status=0, flag="--yes", name="company"):
         teams = [
             {"name": team, "namespaces": namespaces, "people": list(people.values())}
+            | {"helm": team in self.helm_teams}
             for team, (namespaces, people) in self.teams.items()
         ]
         self.file.write_text(yaml.safe_dump({"name": name, "agent": "claude", "teams": teams}))
@@ -105,6 +110,23 @@ class Company:
 
     def list_keys(self, name):
         return [key["name"] for key in self.get_spec(("reviewers", "", name))["keys"]]
+
+    def bind(self, namespace, role, *subjects, name="by-hand", role_kind="ClusterRole"):
+        """Adds a binding as an administrator would, and returns its key."""
+        kind = "RoleBinding" if namespace else "ClusterRoleBinding"
+        self.put(
+            {
+                "apiVersion": "rbac.authorization.k8s.io/v1",
+                "kind": kind,
+                "metadata": {"name": name, "namespace": namespace},
+                "roleRef": {"kind": role_kind, "name": role},
+                "subjects": list(subjects),
+            }
+        )
+        return f"{kind.lower()}s", namespace, name
+
+    def list_helm_namespaces(self, agent):
+        return {namespace for _, namespace, _ in self.find(SECRETS) & self.find(agent)}
 
     def find(self, word):
         return {key for key, document in self.objects.items() if word in str(document)}
@@ -121,7 +143,7 @@ def company(monkeypatch, tmp_path, capsys):
 
 def test_people_get_what_add_gives_them(company, capsys):
     commands = [
-        ["agent", "claude-ben", "--sponsor=ben@example.com", "-n", "shop"],
+        ["agent", "claude-ben", "--sponsor=ben@example.com", "-n", "shop", "--helm"],
         [
             "reviewer",
             "ben@example.com",
@@ -131,6 +153,7 @@ def test_people_get_what_add_gives_them(company, capsys):
         ],
     ]
     company.shop["ben"] = company.sre["ben"]
+    company.helm_teams = {"shop"}
     company.sync()
     added = []
     for command in commands:
@@ -157,7 +180,7 @@ def test_second_run_and_another_order_change_nothing(company):
 def test_plan_is_only_shown_in_a_dry_run_or_without_confirmation(company, flag, status):
     company.shop["ann"]["keys"].pop()
     output = company.sync(status, flag)
-    assert "Remove from Reviewer ann: keys=desk" in output
+    assert output.startswith("ann: remove keys desk\n")
     assert "matches" not in output
     assert company.writes == []
 
@@ -381,6 +404,123 @@ def test_missing_namespace_stops_nothing_else(company):
     assert "There is no namespace shop." in company.sync(1)
     assert not company.find("lee")
     assert ("rolebindings", "agents", "run-claude-jo") in company.objects
+
+
+def test_missing_namespace_is_named_before_the_question(company, monkeypatch):
+    monkeypatch.setattr(sync, "require_confirmation", lambda *_: print("Apply?"))
+    company.teams["shop"] = (["shop", "shpo"], company.shop)
+    del company.shop["lee"]
+    assert "There is no namespace shpo." in company.sync(1, "--context=test").partition("Apply?")[0]
+    assert not company.find("lee")
+
+
+def test_plan_has_one_line_for_each_person(company):
+    company.shop["ann"]["keys"][0] = {
+        "publicKey": f"{get_key('laptop')} laptop",
+        "notAfter": "2099-01-01T00:00:00Z",
+    }
+    company.teams["vault"] = (["vault"], {"ann": company.shop.pop("ann")})
+    company.shop["nia"] = build_person("nia", "nia")
+    del company.shop["lee"]
+    del company.objects["serviceaccounts", "agents", "claude-ben"]
+    assert company.sync(flag="--dry-run=client").splitlines() == [
+        "ann: remove teams shop; remove permissions in shop; shorten the validity of keys laptop; "
+        "set teams vault; add permissions in vault",
+        "ben: update roles and bindings",
+        "lee: remove permissions in shop; remove AgentIdentity claude-lee",
+        "nia: add AgentIdentity claude-nia, Reviewer nia; set sponsors nia@example.com; "
+        "set keys nia; set teams shop; set usernames nia@example.com; add permissions in shop",
+    ]
+
+
+def test_helm_is_allowed_only_in_the_namespaces_of_teams_that_have_it(company):
+    company.teams["vault"] = (["vault"], {"lee": company.shop["lee"]})
+    company.helm_teams = {"vault"}
+    assert "deleting every Secret in vault." in company.sync()
+    assert company.list_helm_namespaces("claude-lee") == {"vault"}
+    assert company.list_helm_namespaces("claude-ann") == set()
+    assert company.sync() == "The cluster matches the roster.\n"
+    company.helm_teams = {"shop"}
+    assert "lee: remove Helm in vault; add Helm in shop\n" in company.sync()
+    assert company.list_helm_namespaces("claude-lee") == {"shop"}
+
+
+@pytest.mark.parametrize("namespace", ["kube-system", "guards", "guards-history"])
+def test_helm_is_denied_in_some_namespaces_and_that_delays_no_removal(company, namespace):
+    operator = {"kind": "ServiceAccount", "namespace": "guards", "name": "countersign-operator"}
+    company.bind("", "countersign-operator", operator, name="countersign-operator")
+    company.put({"apiVersion": "v1", "kind": "Namespace", "metadata": {"name": namespace}})
+    company.teams["shop"] = (["shop", namespace], company.shop)
+    company.helm_teams = {"shop"}
+    del company.shop["lee"]
+    assert f"may not use Helm in {namespace}," in company.sync(1)
+    assert company.list_helm_namespaces("claude-ann") == {"shop"}
+    assert not company.find("lee")
+
+
+@pytest.mark.parametrize(
+    ("namespace", "role", "subjects"),
+    [
+        ("vault", SECRETS, [LEES_ACCOUNT]),
+        ("vault", "countersign-agent", [LEES_ACCOUNT, LEES_ACCOUNT]),
+        ("vault", "countersign-agent-builtin", [LEES_ACCOUNT]),
+        ("", SECRETS, [LEES_ACCOUNT]),
+        ("vault", SECRETS, [{"kind": "User", "name": "system:serviceaccount:agents:claude-lee"}]),
+        ("agents", SECRETS, [{"kind": "ServiceAccount", "name": "claude-lee"}]),
+    ],
+)
+def test_hand_made_binding_outside_the_agents_namespaces_goes(company, namespace, role, subjects):
+    key = company.bind(namespace, role, *subjects)
+    assert re.match(r"lee: delete the hand-made \w*RoleBinding/by-hand", company.sync())
+    assert company.writes == [("delete", *key)]
+
+
+@pytest.mark.parametrize("moves", [True, False])
+def test_mover_and_leaver_lose_a_hand_made_binding_before_anything_else(company, moves):
+    key = company.bind("shop", SECRETS, LEES_ACCOUNT)
+    lee = company.shop.pop("lee")
+    if moves:
+        company.teams["vault"] = (["vault"], {"lee": lee})
+    company.deny = lambda _verb, denied, _body: PENDING if denied == key else ""
+    company.sync(1)
+    assert ("agentidentities", "", "claude-lee") in company.objects
+    assert ("rolebindings", "vault", "agent-claude-lee") not in company.objects
+    company.deny = lambda *_: ""
+    company.sync()
+    assert key not in company.objects
+
+
+@pytest.mark.parametrize(
+    ("namespace", "role", "role_kind", "others"),
+    [
+        ("shop", SECRETS, "ClusterRole", []),
+        ("", "countersign-agent-requests", "ClusterRole", []),
+        ("vault", "edit", "ClusterRole", []),
+        ("vault", SECRETS, "Role", []),
+        ("vault", SECRETS, "ClusterRole", [{"kind": "Group", "name": "sre"}]),
+        ("vault", SECRETS, "ClusterRole", [LEES_ACCOUNT | {"name": "claude-ann"}]),
+    ],
+)
+def test_agents_other_bindings_stay_and_are_named(company, namespace, role, role_kind, others):
+    company.bind(namespace, role, LEES_ACCOUNT, *others, role_kind=role_kind)
+    assert re.search(r"binding of claude-lee stays.*/by-hand", company.sync())
+    assert company.writes == []
+
+
+def test_bindings_of_agents_outside_the_roster_are_neither_deleted_nor_named(company):
+    company.bind("vault", SECRETS, LEES_ACCOUNT | {"namespace": "ci"}, name="namesake")
+    company.bind("vault", SECRETS, LEES_ACCOUNT)
+    company.objects["agentidentities", "", "claude-lee"]["metadata"]["labels"][LABEL_ROSTER] = "web"
+    assert "Binding" not in company.sync(1)
+    assert company.writes == []
+
+
+def test_binding_of_add_that_names_another_agent_is_repaired_and_not_deleted(company):
+    before = deepcopy(company.objects)
+    binding = company.objects["rolebindings", "shop", "agent-claude-ann"]
+    binding["subjects"] = [LEES_ACCOUNT | {"name": "claude-ben"}]
+    company.sync()
+    assert company.objects == before
 
 
 def require_sre(company):

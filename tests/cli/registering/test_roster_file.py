@@ -48,6 +48,8 @@ MISTAKES = {
     "no roster name": (edit("name: company\n", ""), 1, "name is missing"),
     "no username": (edit("[ben@example.com]", "[]"), 10, "usernames"),
     "no list": (edit("[shop]", "shop"), 5, "Write a list"),
+    "helm as a word": (edit("[shop]", "[shop]\n  helm: no"), 6, "Write true or false"),
+    "helm as a list": (edit("[shop]", "[shop]\n  helm: [shop]"), 6, "Write true or false"),
     "only a name": (ROSTER + "  - cem\n", 14, "Write an entry with the fields name, usernames"),
     "nested list": (edit("[ben@example.com]", "[[ben]]"), 11, "Write text here"),
     "no teams": ("name: a\nagent: b\nteams:\n", 3, "The roster is empty"),

@@ -12,7 +12,7 @@ from itertools import product
 from typing import Final
 
 from countersign.api.deployers import identify_gitops_tool
-from countersign.api.names import GROUP, MANUAL
+from countersign.api.names import GROUP, MANUAL, RBAC
 from countersign.api.views import read_agent, read_reviewer
 from countersign.cli.arguments import build_command_parser, build_kubectl, parse_text_argument
 from countersign.cli.cluster.kubectl import (
@@ -50,6 +50,11 @@ from countersign.cli.registering.existing_account import (
     list_registration_warnings,
     may_apply_binding,
 )
+from countersign.cli.registering.helm_access import (
+    describe_helm_access,
+    describe_helm_denial,
+    list_namespaces_without_helm,
+)
 from countersign.cli.registering.people_file import read_usernames
 from countersign.cli.registering.resource_names import derive_agent_name, validate_namespace_name
 from countersign.cli.registering.sponsors import list_missing_usernames
@@ -57,6 +62,7 @@ from countersign.cli.reviewing.request_names import REVIEWERS
 from countersign.decision.identify import is_glob, matches_username_pattern
 from countersign.kube.document import JsonObject, get_name
 from countersign.kube.errors import CountersignError
+from countersign.kube.owner import OWNER_CLUSTER_ROLE, get_operator_namespace
 from countersign.presentation.text import Caution
 
 _EXAMPLES: Final = """\
@@ -77,6 +83,7 @@ def agent_command(arguments: Sequence[str]) -> int:
     _check_user_flags(parser, options)
     options.read = list(dict.fromkeys(options.read))
     options.user = list(dict.fromkeys(options.user))
+    options.namespace = list(dict.fromkeys(options.namespace))
     if options.group:
         if "," in options.group:
             _print_notes(
@@ -90,7 +97,7 @@ def agent_command(arguments: Sequence[str]) -> int:
     if options.each:
         people = read_usernames(options.each, Terminal(sys.stderr))
         documents = build_one_agent_per_user_manifests(
-            options.name, people, options.namespace, options.read
+            options.name, people, options.namespace, options.read, helm=options.helm
         )
         return _register_new_accounts(options, documents)
     sponsors = options.sponsor or [fetch_username(build_kubectl(options))]
@@ -136,6 +143,11 @@ def _build_parser() -> argparse.ArgumentParser:
         metavar="NAME",
         type=validate_namespace_name,
         help="grant permissions only in this namespace (repeatable)",
+    )
+    parser.add_argument(
+        "--helm",
+        action="store_true",
+        help="also allow reading and writing all Secrets in the namespaces of -n, which Helm needs",
     )
     parser.add_argument(
         "--read",
@@ -204,6 +216,10 @@ def _check_flags(parser: argparse.ArgumentParser, options: argparse.Namespace) -
     if options.all_namespaces and (keeps_permissions or options.namespace or options.read):
         parser.error(
             "--all-namespaces cannot be combined with -n, --read, --account, --group or --user"
+        )
+    if options.helm and not options.namespace:
+        parser.error(
+            "--helm needs -n, and does not work with --all-namespaces or an existing identity"
         )
     for name in options.read:
         if name in options.namespace:
@@ -318,6 +334,8 @@ def _register_new_accounts(options: argparse.Namespace, documents: Sequence[Json
     Every agent's manifests contain the same Namespace. Leaving it out is the user's choice, because
     a GitOps tool prunes a Namespace that no file contains any more.
     """
+    if options.helm:
+        _check_and_describe_helm(options)
     if options.read:
         _check_and_describe_reading(options, documents)
     elif not (options.namespace or options.all_namespaces):
@@ -329,6 +347,19 @@ def _register_new_accounts(options: argparse.Namespace, documents: Sequence[Json
             f"# In Git, keep the Namespace {AGENTS_NAMESPACE} in exactly one file: Argo CD warns of a repeated object, and Kustomize rejects it."
         )
     return status
+
+
+def _check_and_describe_helm(options: argparse.Namespace) -> None:
+    binding = None
+    if not is_dry_run(options):
+        binding = build_kubectl(options).run_json(
+            "get", f"clusterrolebindings.{RBAC}", OWNER_CLUSTER_ROLE
+        )
+    own_namespace = get_operator_namespace(binding)
+    if denied := list_namespaces_without_helm(own_namespace).intersection(options.namespace):
+        name = min(denied)
+        raise CountersignError(f"{describe_helm_denial(name)} Remove --helm, or -n {name}.")
+    _print_notes([describe_helm_access(options.namespace)])
 
 
 def _check_and_describe_reading(
@@ -378,6 +409,7 @@ def _build_single_agent_manifests(
         create_namespace=True,
         allowed_namespaces=options.namespace,
         read_namespaces=options.read,
+        helm_namespaces=options.namespace if options.helm else (),
         users_who_may_run=_list_named_sponsors(options),
         shared=options.shared,
     )
@@ -420,7 +452,12 @@ def resolve_sponsor_usernames(cluster: KubectlClient, sponsors: Sequence[str]) -
 
 
 def build_one_agent_per_user_manifests(
-    name: str, usernames: Sequence[str], namespaces: Sequence[str], read_namespaces: Sequence[str]
+    name: str,
+    usernames: Sequence[str],
+    namespaces: Sequence[str],
+    read_namespaces: Sequence[str],
+    *,
+    helm: bool,
 ) -> list[JsonObject]:
     """The manifests for one agent per username.
 
@@ -442,6 +479,7 @@ def build_one_agent_per_user_manifests(
             create_namespace=not documents,
             allowed_namespaces=namespaces,
             read_namespaces=read_namespaces,
+            helm_namespaces=namespaces if helm else (),
             users_who_may_run=[person],
         )
     return documents

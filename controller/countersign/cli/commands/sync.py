@@ -5,6 +5,7 @@ cli/registering/roster_plan.py plans them.
 """
 
 import sys
+from collections import defaultdict
 from collections.abc import Sequence
 from functools import partial
 from typing import Final
@@ -31,7 +32,7 @@ from countersign.cli.registering.apply import (
 )
 from countersign.cli.registering.roster_file import Roster, read_roster
 from countersign.cli.registering.roster_plan import Plan, plan_sync
-from countersign.cli.registering.roster_steps import Phase, Step
+from countersign.cli.registering.roster_steps import Change, Phase, Step
 from countersign.kube.clock import SystemClock
 from countersign.kube.document import get_name, get_namespace
 from countersign.kube.errors import CountersignError
@@ -66,6 +67,8 @@ def sync_command(arguments: Sequence[str]) -> int:
     status = 0
     if plan.steps and not options.dry_run:
         if not options.yes:
+            for error in plan.errors:
+                terminal.print_line(Caution(error))
             require_confirmation(terminal, f"Apply this to {get_context_name(cluster)}?", "--yes")
         status = _run_steps(cluster, plan.steps)
     if plan.errors:
@@ -99,11 +102,22 @@ def _fetch_plan(cluster: KubectlClient, roster: Roster) -> Plan:
 
 
 def _show_plan(terminal: Terminal, plan: Plan) -> None:
+    changes: dict[str, list[Change]] = defaultdict(list)
     for step in plan.steps:
-        if step.description:
-            terminal.print_line(step.description)
+        changes[step.person] += step.changes
+    for person in sorted(changes):
+        summary = _summarize_changes(changes[person]) or "update roles and bindings"
+        terminal.print_line(f"{person}: {summary}" if person else summary)
     for warning in plan.warnings:
         terminal.print_line(Caution(warning))
+
+
+def _summarize_changes(changes: Sequence[Change]) -> str:
+    """Returns a text such as "remove keys old; add permissions in search, shop"."""
+    items: dict[str, list[str]] = defaultdict(list)
+    for action, item in dict.fromkeys(changes):
+        items[action].append(item)
+    return "; ".join(f"{action} {', '.join(names)}" for action, names in items.items())
 
 
 def _run_steps(cluster: Kubectl, steps: Sequence[Step]) -> int:

@@ -17,7 +17,7 @@ def format_object(document: JsonObject) -> str:
 
 
 def format_subjects(subjects: Iterable[JsonObject]) -> str:
-    return ", ".join(map(_format_item, subjects))
+    return ", ".join(map(format_item, subjects))
 
 
 def summarize_manifest(document: JsonObject) -> str:
@@ -39,12 +39,12 @@ def _list_fields(fields: JsonObject) -> Iterator[str]:
         if isinstance(value, Mapping):
             yield from _list_fields(value)
         elif isinstance(value, list):
-            yield f"{key}={','.join(map(_format_item, value))}"
+            yield f"{key}={','.join(map(format_item, value))}"
         else:
-            yield f"{key}={_format_item(value)}"
+            yield f"{key}={format_item(value)}"
 
 
-def _format_item(item: object) -> str:
+def format_item(item: object) -> str:
     if isinstance(item, bool):
         return str(item).lower()
     if not isinstance(item, Mapping):

@@ -4,8 +4,8 @@
    (`people_file.py`).
 2. Build the manifests. `agent_setup.py` builds an agent's, `resource_names.py` derives the objects'
    names, and `sponsors.py` keeps a sponsor from ever approving for their own agent.
-3. Check for mistakes, in `accounts.py`, `ci_users.py`, `existing_account.py`, `read_access.py` and
-   `write_access_gaps.py`.
+3. Check for mistakes, in `accounts.py`, `ci_users.py`, `existing_account.py`, `helm_access.py`,
+   `read_access.py` and `write_access_gaps.py`.
 4. `apply.py` shows the manifests, asks, and applies them.
 
 `removal.py` plans the reverse.

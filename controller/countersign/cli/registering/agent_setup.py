@@ -9,8 +9,9 @@ from countersign.kube.document import Json, JsonObject
 
 AGENTS_NAMESPACE: Final = "agents"
 AGENT_ROLE: Final = "countersign-agent"
+SECRETS_ROLE: Final = "countersign-agent-secrets"
 _REQUESTS_ROLE: Final = "countersign-agent-requests"
-_READ_ROLE: Final = "view"
+READ_ROLE: Final = "view"
 _READ_IDENTITY: Final = {"apiGroups": [GROUP], "resources": ["agentidentities"], "verbs": ["get"]}
 _GET_TOKEN: Final = {"apiGroups": [""], "resources": ["serviceaccounts/token"], "verbs": ["create"]}
 _WATCH_NAMESPACE: Final = {
@@ -28,6 +29,7 @@ def build_agent_manifests(
     create_namespace: bool = False,
     allowed_namespaces: Sequence[str] = (),
     read_namespaces: Sequence[str] = (),
+    helm_namespaces: Sequence[str] = (),
     users_who_may_run: Sequence[str] = (),
     shared: bool = False,
 ) -> list[Json]:
@@ -37,8 +39,8 @@ def build_agent_manifests(
 
     `sponsors` are usernames or names of Reviewers. `allowed_namespaces` are the namespaces in which
     the agent works, and `read_namespaces` those in which it only reads. If both are empty, it works
-    in the whole cluster. `users_who_may_run` are the usernames of people who may start it with
-    `run`, and withdraw its requests.
+    in the whole cluster. In `helm_namespaces` it also gets the Secrets. `users_who_may_run` are the
+    usernames of people who may start it with `run`, and withdraw its requests.
     """
     account = {"kind": "ServiceAccount", "namespace": namespace, "name": name}
     named_namespaces = [*allowed_namespaces, *read_namespaces]
@@ -67,9 +69,13 @@ def build_agent_manifests(
             _build_role_binding(f"agent-{name}", AGENT_ROLE, [account], place)
             for place in write_scopes
         ),
+        *(
+            _build_role_binding(f"helm-agent-{name}", SECRETS_ROLE, [account], place)
+            for place in helm_namespaces
+        ),
         # deploy/remove-records finds these bindings by their prefix.
         *(
-            _build_role_binding(f"read-agent-{name}", _READ_ROLE, [account], place)
+            _build_role_binding(f"read-agent-{name}", READ_ROLE, [account], place)
             for place in read_namespaces
         ),
         # Change requests are cluster-scoped. Without this binding, the agent could not read whether
@@ -86,11 +92,12 @@ def build_agent_manifests(
 
 
 def build_possible_agent_manifests(name: str, namespaces: Collection[str]) -> list[Json]:
-    """Returns the manifests of `add agent` with -n, with --read, and for the whole cluster."""
+    """Returns the manifests of `add agent` with -n, --helm or --read, and for the whole cluster."""
+    places = [AGENTS_NAMESPACE, *namespaces]
     return [
         *build_agent_manifests(name, [], users_who_may_run=["anybody"]),
-        *build_agent_manifests(name, [], allowed_namespaces=[AGENTS_NAMESPACE, *namespaces]),
-        *build_agent_manifests(name, [], read_namespaces=[AGENTS_NAMESPACE, *namespaces]),
+        *build_agent_manifests(name, [], allowed_namespaces=places, helm_namespaces=places),
+        *build_agent_manifests(name, [], read_namespaces=places),
     ]
 
 

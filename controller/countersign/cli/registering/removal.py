@@ -125,7 +125,7 @@ def plan_agent_removal(
 
 
 def _build_possible_manifests(agent: str, rbac: RbacObjects) -> Sequence[JsonObject]:
-    """Returns all manifests that `add agent` may have created, with -n, --read or neither.
+    """Returns all manifests that `add agent` may have created, whatever its flags.
 
     The agent's namespaces are taken from RBAC objects, because one may have been deleted since.
     """

@@ -40,6 +40,7 @@ class Team(NamedTuple):
     name: str
     namespaces: list[str]
     people: dict[str, Person]
+    uses_helm: bool
 
 
 class Roster(NamedTuple):
@@ -90,7 +91,7 @@ def _read_root(root: yaml.Node) -> Roster:
 
 def _read_team(node: yaml.Node, owners: dict[str, Person]) -> Team:
     """`owners` collects who has each name, username and key, so that no two people share one."""
-    fields = _read_fields(node, required=("name", "people"), optional=("namespaces",))
+    fields = _read_fields(node, required=("name", "people"), optional=("namespaces", "helm"))
     namespaces = [_read_name(entry) for entry in _read_list(fields.get("namespaces"))]
     people = {}
     for entry in _read_list(fields["people"]):
@@ -105,7 +106,8 @@ def _read_team(node: yaml.Node, owners: dict[str, Person]) -> Team:
                     f"An earlier, different entry also has the {claim}. If it is the same person in another team, write the same entry in each.",
                 )
         people[person.name] = person
-    return Team(_read_name(fields["name"], WORD), namespaces, people)
+    uses_helm = "helm" in fields and _read_boolean(fields["helm"])
+    return Team(_read_name(fields["name"], WORD), namespaces, people, uses_helm)
 
 
 def _read_person(node: yaml.Node) -> Person:
@@ -178,6 +180,12 @@ def _read_text(node: yaml.Node) -> str:
     if not isinstance(node, yaml.ScalarNode):
         raise _MistakeError(node, "Write text here, in quotes if it has a colon or a bracket.")
     return str(node.value)
+
+
+def _read_boolean(node: yaml.Node) -> bool:
+    if node.value not in ("true", "false"):
+        raise _MistakeError(node, "Write true or false.")
+    return bool(node.value == "true")
 
 
 def _read_name(node: yaml.Node, pattern: str = DNS_SUBDOMAIN) -> str:

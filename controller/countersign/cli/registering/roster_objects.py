@@ -1,7 +1,7 @@
 """Finds which objects a roster's people should have, and which they have in the cluster.
 
 Somebody belongs to a roster if it lists them, or if their Reviewer or AgentIdentity has its label.
-Agents can write neither kind, so they cannot make `sync` delete anything. The person's other objects
+Agents can write neither kind, so they cannot make `sync` remove anybody. The person's other objects
 are those that have the name, and the role, that `add` gives them.
 """
 
@@ -19,8 +19,10 @@ from countersign.cli.registering.agent_setup import (
     build_possible_agent_manifests,
     omit_cluster_wide_grants,
 )
+from countersign.cli.registering.helm_access import list_namespaces_without_helm
 from countersign.cli.registering.roster_file import Person, Roster
 from countersign.kube.document import JsonObject, get_list, get_name, get_namespace, get_string
+from countersign.kube.owner import OWNER_CLUSTER_ROLE, get_operator_namespace
 
 
 class PersonObjects(NamedTuple):
@@ -28,6 +30,8 @@ class PersonObjects(NamedTuple):
     wanted: Sequence[JsonObject]
     """The manifests that `add` would build. Somebody who has left has none."""
     existing: Sequence[JsonObject]
+    agents: Sequence[str] = ()
+    """The name of the person's agent, unless that belongs to somebody else."""
     conflict: str = ""
     """Why this person gets nothing. They then lose only what the roster has labelled."""
 
@@ -46,6 +50,11 @@ class RosterObjects:
         self._agents = {get_name(each): each for each in live if each["kind"] == "AgentIdentity"}
         self._unassigned: dict[tuple[str, ...], list[JsonObject]] = defaultdict(list)
         self.active_namespaces: set[str] = set()
+        cluster_bindings = {
+            get_name(each): each for each in live if each["kind"] == "ClusterRoleBinding"
+        }
+        own_namespace = get_operator_namespace(cluster_bindings.get(OWNER_CLUSTER_ROLE))
+        self.namespaces_without_helm = list_namespaces_without_helm(own_namespace)
         for document in live:
             self._unassigned[_identify_in_any_namespace(document)].append(document)
             if get_string(document, "status", "phase") == "Active":
@@ -68,10 +77,15 @@ class RosterObjects:
             if name in self._listed or self._find_conflict(self._reviewers.get(name), sponsors):
                 reviewers = []
             if existing := self._take([agent], reviewers):
-                yield PersonObjects(name, [], existing)
+                yield PersonObjects(name, [], existing, [agent])
         for name in self._select_labelled(self._reviewers):
             if existing := self._take([], [name]):
                 yield PersonObjects(name, [], existing)
+
+    def list_unassigned_bindings(self) -> Iterator[JsonObject]:
+        """After `assign`, these are the bindings that `add` has not made for the roster's people."""
+        for documents in self._unassigned.values():
+            yield from (document for document in documents if "roleRef" in document)
 
     def _assign_to_listed(self, person: Person) -> PersonObjects:
         agent = f"{self._roster.agent}-{person.name}"
@@ -87,7 +101,7 @@ class RosterObjects:
             reviewers = [
                 name for name in self._select_labelled(self._reviewers) if name in reviewers
             ]
-        return PersonObjects(person.name, wanted, self._take(agents, reviewers), conflict)
+        return PersonObjects(person.name, wanted, self._take(agents, reviewers), agents, conflict)
 
     def _list_reviewer_names(self, person: Person) -> list[str]:
         """Returns the name of the person's Reviewer, and then any others that have their usernames.
@@ -104,10 +118,13 @@ class RosterObjects:
     def _build_manifests(self, person: Person, agent: str, reviewer: str) -> list[JsonObject]:
         teams = [team for team in self._roster.teams if person.name in team.people]
         namespaces = {namespace for team in teams for namespace in team.namespaces}
+        with_helm = {namespace for team in teams if team.uses_helm for namespace in team.namespaces}
+        with_helm -= self.namespaces_without_helm
         agent_manifests = build_agent_manifests(
             agent,
             person.usernames,
             allowed_namespaces=sorted(namespaces & self.active_namespaces),
+            helm_namespaces=sorted(with_helm & self.active_namespaces),
             users_who_may_run=person.usernames,
         )
         # Without a namespace, these manifests mean the whole cluster. A roster means none.

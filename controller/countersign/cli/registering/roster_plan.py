@@ -5,21 +5,42 @@ Each plan follows from what is in the cluster, so an interrupted run can be repe
 
 from collections.abc import Iterable, Sequence
 from datetime import datetime
-from typing import NamedTuple
+from typing import Final, NamedTuple
 
 from countersign.api.names import GROUP, MANUAL
 from countersign.api.suspension import is_suspended
 from countersign.cli.cluster.access import RbacObjects, build_snapshot
 from countersign.cli.console.program_name import get_program_name
-from countersign.cli.registering.agent_setup import AGENTS_NAMESPACE, build_agent_manifests
+from countersign.cli.registering.agent_setup import (
+    AGENT_ROLE,
+    AGENTS_NAMESPACE,
+    SECRETS_ROLE,
+    build_agent_manifests,
+)
+from countersign.cli.registering.helm_access import describe_helm_access, describe_helm_denial
 from countersign.cli.registering.removal import get_object_key, list_lost_quorums
 from countersign.cli.registering.roster_file import Roster
-from countersign.cli.registering.roster_objects import RosterObjects
-from countersign.cli.registering.roster_steps import Phase, Step, list_steps
+from countersign.cli.registering.roster_objects import PersonObjects, RosterObjects
+from countersign.cli.registering.roster_steps import Change, Phase, Step, list_steps
 from countersign.decision.config_validation import list_available_approvers
+from countersign.decision.identify import SERVICE_ACCOUNT_PREFIX
 from countersign.decision.snapshot import Snapshot
-from countersign.kube.document import JsonObject, get_list, get_mapping, get_name
+from countersign.kube.document import (
+    JsonObject,
+    get_list,
+    get_mapping,
+    get_name,
+    get_namespace,
+    get_string,
+)
 from countersign.kube.errors import CountersignError
+from countersign.rbac.evaluate import RoleRef
+from countersign.rbac.objects import parse_binding
+
+# The chart's roles for agents, except that for change requests, which belong to no namespace.
+_AGENT_ROLES: Final = frozenset(
+    RoleRef("", name) for name in (AGENT_ROLE, f"{AGENT_ROLE}-builtin", SECRETS_ROLE)
+)
 
 
 class Plan(NamedTuple):
@@ -33,25 +54,61 @@ def plan_sync(roster: Roster, live: Sequence[JsonObject], now: datetime) -> Plan
     """Raises CountersignError if the roster would remove the cluster's last key."""
     plan = Plan([], [], [])
     objects = RosterObjects(roster, live)
-    for person in objects.assign():
+    people = list(objects.assign())
+    for person in people:
         plan.steps.extend(list_steps(person, roster.name))
         if person.conflict:
             plan.errors.append(f"{person.name} is skipped: {person.conflict}")
+    _plan_hand_made_bindings(plan, people, objects.list_unassigned_bindings())
     listed = {namespace for team in roster.teams for namespace in team.namespaces}
     for name in sorted(listed - objects.active_namespaces):
         plan.errors.append(
             f"There is no namespace {name}. Create it, or remove it from the roster."
         )
+    with_helm = {name for team in roster.teams if team.uses_helm for name in team.namespaces}
+    for name in sorted(with_helm & objects.namespaces_without_helm):
+        plan.errors.append(f"{describe_helm_denial(name)} Move it to a team without `helm: true`.")
     if AGENTS_NAMESPACE not in objects.active_namespaces:
         home, *_ = build_agent_manifests("", [], create_namespace=True)
-        description = f"Create Namespace {AGENTS_NAMESPACE}"
-        plan.steps.append(Step(Phase.CREATE_NAMESPACE, "", "create", home, description, home))
+        changes = [Change("Create Namespace", AGENTS_NAMESPACE)]
+        plan.steps.append(Step(Phase.CREATE_NAMESPACE, "", "create", home, changes, home))
     plan.steps.sort(key=lambda step: step.phase)
     _keep_needed_identities(plan)
     if any(step.takes_away and step.target["kind"] == "Reviewer" for step in plan.steps):
         _keep_needed_teams(plan, live, now)
         _check_remaining_reviewers(plan, live, now)
+    added = [step.target for step in plan.steps if not step.takes_away]
+    if namespaces := _list_bound_namespaces(added, SECRETS_ROLE):
+        plan.warnings.append(describe_helm_access(namespaces))
     return plan
+
+
+def _plan_hand_made_bindings(
+    plan: Plan, people: Sequence[PersonObjects], bindings: Iterable[JsonObject]
+) -> None:
+    """Deletes those that give only one agent our roles outside its namespaces, and names the rest."""
+    prefix = f"{SERVICE_ACCOUNT_PREFIX}{AGENTS_NAMESPACE}:"
+    sponsors = {prefix + agent: person for person in people for agent in person.agents}
+    for document in bindings:
+        binding = parse_binding(document)
+        for username in sorted(sponsors.keys() & binding.users):
+            person = sponsors[username]
+            is_alone = {*binding.users, *binding.groups} == {username}
+            is_outside = binding.namespace not in _list_bound_namespaces(person.wanted, AGENT_ROLE)
+            if binding.role in _AGENT_ROLES and is_alone and is_outside:
+                changes = [Change("delete the hand-made", str(binding))]
+                plan.steps.append(Step(Phase.REVOKE, person.name, "delete", document, changes))
+            else:
+                agent = username.removeprefix(prefix)
+                plan.warnings.append(
+                    f"This binding of {agent} stays, so check whether it is still needed: {binding}"
+                )
+
+
+def _list_bound_namespaces(documents: Iterable[JsonObject], role: str) -> set[str]:
+    return {
+        get_namespace(each) for each in documents if get_string(each, "roleRef", "name") == role
+    }
 
 
 def _keep_needed_identities(plan: Plan) -> None:

@@ -4,18 +4,19 @@ A request that takes something away adds nothing, so it never waits for the appr
 (invariant 27).
 """
 
-from collections.abc import Generator, Iterator
+from collections.abc import Generator, Iterator, Sequence
 from enum import IntEnum, auto
 from typing import Any, Final, NamedTuple
 
 from countersign.api.names import API_VERSION, LABEL_ROSTER
-from countersign.cli.console.manifest_lines import format_object, summarize_manifest
+from countersign.cli.console.manifest_lines import format_item, format_object
+from countersign.cli.registering.agent_setup import AGENT_ROLE, READ_ROLE, SECRETS_ROLE
 from countersign.cli.registering.apply import merge_key_lists
 from countersign.cli.registering.removal import get_object_key
 from countersign.cli.registering.roster_file import KEY_FIELDS
 from countersign.cli.registering.roster_objects import PersonObjects, get_roster_name
 from countersign.decision.weakening import strip_key_comment
-from countersign.kube.document import Json, JsonObject, get_list, get_string
+from countersign.kube.document import Json, JsonObject, get_list, get_namespace, get_string
 
 
 class Phase(IntEnum):
@@ -32,13 +33,20 @@ class Phase(IntEnum):
     BIND = auto()
 
 
+class Change(NamedTuple):
+    """A part of a person's line in the plan, such as "remove keys" and "laptop"."""
+
+    action: str
+    item: str
+
+
 class Step(NamedTuple):
     phase: Phase
     person: str
     verb: str
     """One of create, patch, delete and wait."""
     target: JsonObject
-    description: str = ""
+    changes: Sequence[Change] = ()
     body: JsonObject | None = None
 
     @property
@@ -61,6 +69,11 @@ _RULES: Final = {
     "RoleBinding": _KindRule(Phase.BIND, ("subjects",)),
     "ClusterRoleBinding": _KindRule(Phase.BIND, ("subjects",)),
 }
+_ROLE_DESCRIPTIONS: Final = {
+    AGENT_ROLE: "permissions in",
+    SECRETS_ROLE: "Helm in",
+    READ_ROLE: "read access in",
+}
 
 
 def list_steps(person: PersonObjects, roster_name: str) -> list[Step]:
@@ -71,7 +84,7 @@ def list_steps(person: PersonObjects, roster_name: str) -> list[Step]:
         steps += _plan_object(person.name, live, manifest, roster_name)
     for live in existing.values():
         phase = Phase.UNREGISTER if live["kind"] == "AgentIdentity" else Phase.REVOKE
-        steps.append(Step(phase, person.name, "delete", live, f"Delete {format_object(live)}"))
+        steps.append(Step(phase, person.name, "delete", live, _describe_object("remove", live)))
     if person.conflict:
         return [step for step in steps if step.takes_away]
     if any(step.phase > Phase.AWAIT_AGENT for step in steps):
@@ -87,11 +100,13 @@ def _plan_object(
     label = {"labels": {LABEL_ROSTER: roster_name}} if phase is Phase.REGISTER else {}
     if live is None:
         body = {**manifest, "metadata": manifest["metadata"] | label}
-        yield Step(phase, person, "create", body, f"Create {summarize_manifest(body)}", body)
+        lists = {field: _get_entries(body, field) for field in fields if field != "subjects"}
+        created = _describe_object("add", body) + _describe_lists("set", lists)
+        yield Step(phase, person, "create", body, created, body)
         return
     if label and get_roster_name(live) != roster_name:
-        description = f"Label {format_object(live)}: {LABEL_ROSTER}={roster_name}"
-        yield Step(Phase.REVOKE, person, "patch", live, description, {"metadata": label})
+        labelling = [Change("label", format_object(live))]
+        yield Step(Phase.REVOKE, person, "patch", live, labelling, {"metadata": label})
 
     # All additions to an object are one request, so that one approval covers them.
     changes = {}
@@ -105,7 +120,7 @@ def _plan_object(
         if (merged := merge_key_lists(subjects, _get_entries(manifest, "subjects"))) != subjects:
             changes["subjects"] = merged
     if changes:
-        description = f"Set in {_summarize(live, changes)}"
+        description = _describe_lists("set", changes)
         yield Step(phase, person, "patch", live, description, _build_patch(live, changes))
 
 
@@ -124,14 +139,14 @@ def _plan_removals(
         return entries  # These lists cannot be empty, so the last name can only be replaced.
     if removed := [entry for entry in entries if entry not in remaining]:
         phase = Phase.UNREGISTER if is_names else Phase.REVOKE
-        description = f"Remove from {_summarize(live, {field: removed})}"
+        description = _describe_lists("remove", {field: removed})
         patch = _build_patch(live, {field: remaining})
         yield Step(phase, person, "patch", live, description, patch)
     if field not in KEY_FIELDS:
         return remaining
     shortened = [_shorten_key(key, wanted) for key in remaining]
-    if shortened != remaining:
-        description = f"Shorten the validity of {field} in {format_object(live)}"
+    if changed := [key for key in shortened if key not in remaining]:
+        description = _describe_lists("shorten the validity of", {field: changed})
         patch = _build_patch(live, {field: shortened})
         yield Step(Phase.UNREGISTER, person, "patch", live, description, patch)
     return shortened
@@ -163,7 +178,18 @@ def _build_patch(live: JsonObject, lists: Json) -> Json:
     return {"spec": lists} if live["apiVersion"] == API_VERSION else lists
 
 
-def _summarize(live: JsonObject, lists: Json) -> str:
-    kind, namespace, name = get_object_key(live)
-    metadata = {"namespace": namespace, "name": name}
-    return summarize_manifest({"kind": kind, "metadata": metadata, "spec": lists})
+def _describe_object(verb: str, document: JsonObject) -> list[Change]:
+    """The plan leaves out the ServiceAccount, roles and bindings that everybody gets."""
+    if document["apiVersion"] == API_VERSION:
+        return [Change(verb, format_object(document))]
+    if permission := _ROLE_DESCRIPTIONS.get(get_string(document, "roleRef", "name")):
+        return [Change(f"{verb} {permission}", get_namespace(document) or "all namespaces")]
+    return []
+
+
+def _describe_lists(verb: str, lists: Json) -> list[Change]:
+    """The plan leaves out a role's rules, which follow from the namespaces."""
+    fields = [field for field in lists if field != "rules"]
+    return [
+        Change(f"{verb} {field}", format_item(entry)) for field in fields for entry in lists[field]
+    ]
