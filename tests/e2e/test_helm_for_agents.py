@@ -14,14 +14,16 @@ from tests.support.person import ShellUser
 @pytest.mark.timeout(300)
 def test_agent_uses_helm_in_its_team_and_keeps_no_secrets_after_a_move(cluster, tmp_path):
     alice = ShellUser.at(cluster.paths, "alice", tmp_path / "alice")
-    person = unique_name("frank")
+    person = cluster.new_human(f"{unique_name('frank')}@example.com")
+    username = f"{person}@example.com"
+    frank = ShellUser.at(cluster.paths, person, tmp_path / "frank")
     agent = f"claude-{person}"
     shop = cluster.namespace("shop")
     search = cluster.namespace("search")
     chart = write_chart(tmp_path / "chart", deployment("web"))
 
-    def run(command):
-        result = alice.run(command, timeout=120)
+    def run(command, user=alice):
+        result = user.run(command, timeout=120)
         print(f"$ {command}\n{result.text}")
         assert result.code == 0, result.text
         return result.text
@@ -36,15 +38,15 @@ def test_agent_uses_helm_in_its_team_and_keeps_no_secrets_after_a_move(cluster, 
 
     def install(namespace):
         wait_for_secrets(namespace, "yes")
-        run(f"kubectl countersign run {agent} -- helm install web {chart} -n {namespace}")
+        run(f"kubectl countersign run {agent} -- helm install web {chart} -n {namespace}", frank)
 
-    run(f"kubectl countersign add agent {agent} -n {shop} --helm --sponsor {person} --yes")
+    run(f"kubectl countersign add agent {agent} -n {shop} --helm --sponsor {username} --yes")
     try:
         install(shop)
         by_hand = f"--clusterrole countersign-agent-secrets --serviceaccount agents:{agent}"
         run(f"kubectl create rolebinding by-hand -n {shop} {by_hand}")
 
-        people = [{"name": person, "usernames": [person]}]
+        people = [{"name": person, "usernames": [username]}]
         team = {"name": "search", "namespaces": [search], "helm": True, "people": people}
         roster = {"name": person, "agent": "claude", "teams": [team]}
         (alice.folder / "roster.yaml").write_text(yaml.safe_dump(roster))
