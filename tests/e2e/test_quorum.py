@@ -34,7 +34,7 @@ def test_pvc_added_after_approval_requires_a_new_approval(cluster, url):
     assert reply.outcome == "Pending", str(reply)
     assert reply.request != first
     assert (
-        "The previous round has ended: the deletion would now destroy more than was approved"
+        "The previous round has ended: the deletion would now destroy more than the request lists"
         in reply.message
     )
     assert cluster.delete("kiro", url).message == reply.message, "nobody misses it who asks again"

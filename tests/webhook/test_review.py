@@ -68,7 +68,7 @@ def test_deletion_that_would_destroy_more_than_was_approved_opens_a_new_change_r
     story.world.create("persistentvolumeclaims", "late", namespace="payments", spec={})
     answer = story.delete()
     assert answer.reason is Reason.PENDING
-    assert "the deletion would now destroy more than was approved" in answer.message
+    assert "the deletion would now destroy more than the request lists" in answer.message
     assert [request.round for request in story.world.list_change_requests()] == [1, 2]
     assert story.world.list_change_requests()[1].losses.volumes == 1
 

@@ -254,7 +254,7 @@ def _find_end(
     if name := _find_removed_agent(request, snapshot):
         return _End(Cause.AGENT_REMOVED, f"the AgentIdentity {name} was removed")
     if losses is not None and losses.exceed(request.losses):
-        return _End(Cause.LOSSES_GREW, "the deletion would now destroy more than was approved")
+        return _End(Cause.LOSSES_GREW, "the deletion would now destroy more than the request lists")
     if why := _explain_expiry(request, tally, now):
         return _End(Cause.APPROVAL_LAPSED if tally.quorum_at else Cause.TIMED_OUT, why)
     if later := find_later_round(request, snapshot):

@@ -313,7 +313,7 @@ def test_deletion_that_has_grown_ends_instead_of_becoming_approved(story, operat
     create_object(story, plural, spec=spec)
     assert story.sign(request).allowed
     status = reconcile_requests(operator)
-    assert status["message"] == "The deletion would now destroy more than was approved."
+    assert status["message"] == "The deletion would now destroy more than the request lists."
     story.world.delete(plural, "web", namespace="payments")
     assert_opens_a_new_round(story, operator, story.delete(), request)
 
