@@ -30,7 +30,12 @@ from tests.support.person import ShellUser
 __all__ = ["browser", "ingress", "person"]
 pytestmark = pytest.mark.local_only(reason="runs the page as a process, and a browser beside it")
 URL = f"https://{HOST}"
-MEANWHILE = ("", "Touch your passkey…", "Approved.", "Recording your review…")
+MEANWHILE = (
+    "",
+    "Touch your passkey…",
+    "Sending your approval in 5 seconds…",
+    "Sending your review…",
+)
 
 
 @pytest.fixture(scope="module")
@@ -142,13 +147,18 @@ def test_reviewer_approves_several_requests_at_once_and_rejects_another(
         cluster.wait_for(request, "Approved")
     assert cluster.approvals(third) == []
     dora.page.get_by_role("checkbox", name=namespace).check()
+    assert f"stops the agent kiro in the namespace {namespace}." in dora.press("Reject 1")
     assert "rejected it" in dora.press("Reject 1"), "a list of one request counts, too"
     dora.page.goto(f"{URL}/requests/{third}")
     dora.page.get_by_label("Comment").fill("Billing is live.")
+    assert f"stops the agent kiro in the namespace {spared}." in dora.press("Reject")
     assert "Billing is live." in dora.press("Reject")
     cluster.wait_for(third, "Rejected")
     dora.page.goto(f"{URL}/happened?person={dora.name}")
     assert first in dora.page.content()
+    assert third in dora.page.content(), "she only rejected it"
+    dora.page.goto(f"{URL}/requests/{first}")
+    assert dora.page.locator(".timeline .rejected time").count() == 1
 
 
 def test_web_ui_rejects_unverified_mismatched_and_cross_site_approvals(

@@ -72,10 +72,17 @@ def parse_suspension_ids_from_denials(dry_run_errors: str) -> dict[str, str]:
 
 TARGET_DELETED: Final = "The target was deleted: there is nothing left to approve."
 _FAILED: Final = ", and that failed: "
+_REJECTER: Final = re.compile(r"(\S+?)(?: rejected it| ended it at |'s rejection )")
 
 
 def render_retention_failure(approvers: str, error: str) -> str:
     return f"{approvers} approved. Countersign must retain the data first{_FAILED}{error}"
+
+
+def parse_rejecter(message: str) -> str:
+    """Who rejected the request or ended its access, or "". No field of the status names them."""
+    found = _REJECTER.search(message)
+    return found[1] if found else ""
 
 
 def parse_cause_from_status_message(message: str, *, is_pending: bool) -> Cause | None:

@@ -173,6 +173,8 @@ class RequestView(NamedTuple):
     message: str
     cause: Cause | None
     settled_at: datetime | None
+    outcome_at: datetime | None
+    """Since when it has had its outcome. For Executed, it is when it was approved."""
     approved: int
     required: int
     """The quorum now, which may differ from the one at the request's creation."""
@@ -302,6 +304,10 @@ def parse_change_request_view(document: JsonObject) -> RequestView:
         for each in get_list(status, "approvals")
     )
     settled = None if outcome == Outcome.PENDING else conditions.get("Settled")
+    transitions = [
+        conditions[name].last_transition_time
+        for name in conditions.keys() & {"Approved", "Settled"}
+    ]
     return RequestView(
         name=get_string(document, "metadata", "name"),
         uid=get_string(document, "metadata", "uid"),
@@ -330,6 +336,7 @@ def parse_change_request_view(document: JsonObject) -> RequestView:
         message=get_string(status, "message"),
         cause=read_change_request_status_cause(status),
         settled_at=parse_optional_time(settled.last_transition_time) if settled else None,
+        outcome_at=parse_optional_time(max(transitions, default="")),
         approved=quorum.get("approved", len(approvals)),
         required=quorum.get("required", spec.get("required", 1)),
         is_from_shared_agent=quorum.get("sharedAgent") is True,

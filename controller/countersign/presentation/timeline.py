@@ -8,7 +8,7 @@ from countersign.kube.times import parse_optional_time
 from countersign.kube.words import format_count
 from countersign.presentation.comments import quote_comment
 from countersign.presentation.details import format_status_message, format_time_left
-from countersign.presentation.request_view import RequestView
+from countersign.presentation.request_view import WITHDRAWN, RequestView
 from countersign.presentation.text import Line
 
 
@@ -20,7 +20,9 @@ class TimelineEvent(NamedTuple):
     note: Line = ()
 
 
-def build_timeline(change_request: RequestView, now: datetime) -> list[TimelineEvent]:
+def build_timeline(
+    change_request: RequestView, now: datetime, *, awaits_companions: bool = False
+) -> list[TimelineEvent]:
     requested = f"{change_request.requester.short_name} requested the change"
     events = [
         TimelineEvent("Requested", requested, change_request.created_at),
@@ -30,15 +32,19 @@ def build_timeline(change_request: RequestView, now: datetime) -> list[TimelineE
             )
             for each in sorted(change_request.approvals, key=lambda each: each.at or now)
         ),
-        _describe_current_state(change_request, now),
+        _describe_current_state(change_request, now, awaits_companions=awaits_companions),
     ]
+    if change_request.outcome == Outcome.REJECTED and change_request.withdrawn_by:
+        events.append(TimelineEvent(WITHDRAWN, f"{change_request.withdrawn_by} withdrew it"))
     if change_request.retention.is_restored:
         restored_at = parse_optional_time(change_request.retention.restored_at)
         events.append(TimelineEvent("Restored", "An undo began", restored_at))
     return events
 
 
-def _describe_current_state(change_request: RequestView, now: datetime) -> TimelineEvent:
+def _describe_current_state(
+    change_request: RequestView, now: datetime, *, awaits_companions: bool
+) -> TimelineEvent:
     state = change_request.state
     missing = change_request.required - change_request.approved
     if change_request.is_pending:
@@ -54,9 +60,9 @@ def _describe_current_state(change_request: RequestView, now: datetime) -> Timel
     if state == Outcome.APPROVED and change_request.is_write_access:
         return TimelineEvent(state, "Write access is open", note=(change_request.message,))
     if state == Outcome.APPROVED:
-        return TimelineEvent(Outcome.PENDING, "Waiting for the requester to retry")
+        awaited = "the release's other requests" if awaits_companions else "the requester to retry"
+        return TimelineEvent(Outcome.PENDING, f"Waiting for {awaited}")
     if state == Outcome.EXECUTED:
         return TimelineEvent(state, "The change was made")
-    # The status has only the time at which the request stopped being pending.
-    at = change_request.settled_at if missing > 0 and not change_request.approvals else None
-    return TimelineEvent(state, state, at, (format_status_message(change_request),))
+    note = (format_status_message(change_request),)
+    return TimelineEvent(state, state, change_request.outcome_at, note)

@@ -39,6 +39,7 @@ class WebUiSite:
     def __init__(self) -> None:
         self.requests: dict[str, Json] = {}
         self.comments: list[str] = []
+        self.public_keys: dict[str, tuple[str, ...]] = {}
         self.cache = WebUiCache(HOST)
         self.listening = [socket.create_server(("127.0.0.1", 0)) for _ in range(2)]
         self.port, self.local = (each.getsockname()[1] for each in self.listening)
@@ -84,7 +85,7 @@ class WebUiSite:
             replace(request, meta=replace(request.meta, name=f"delete-{name}"))
         )
         document["metadata"]["creationTimestamp"] = render_time(now)
-        document["metadata"]["annotations"] = {ANNOTATION_REASON: reason}
+        document["metadata"].setdefault("annotations", {})[ANNOTATION_REASON] = reason
         self.store(
             {
                 **document,
@@ -100,9 +101,12 @@ class WebUiSite:
         )
         return f"delete-{name}"
 
-    def register_reviewer(self, name: str, *lines: str, last_signed: str = "") -> None:
+    def register_reviewer(
+        self, name: str, *lines: str, last_signed: str = "", until: str = ""
+    ) -> None:
         """Registers a Reviewer with these passkeys."""
-        until = render_time(SystemClock().now() + timedelta(days=30))
+        self.public_keys[name] = lines
+        until = until or render_time(SystemClock().now() + timedelta(days=30))
         keys = [
             {"name": f"phone-{number}", "publicKey": line, "notAfter": until}
             for number, line in enumerate(lines)

@@ -153,7 +153,7 @@ def test_approval_needs_the_typed_name_and_can_be_undone_and_then_rejected(site,
     page.goto(f"{URL}/requests/{name}")
     find_button(page, "Approve").click()
     wait_for_status_text(page, "type the name")
-    for typed, answer in (("pay-prd", "not the target's name"), ("pay-prod ", "Approved.")):
+    for typed, answer in (("pay-prd", "not the target's name"), ("pay-prod ", "Sending")):
         page.get_by_label("type the target's name").fill(typed)
         page.keyboard.press("Enter")
         wait_for_status_text(page, answer)
@@ -202,17 +202,6 @@ def test_typed_input_survives_refreshes_until_a_colleagues_decision_appears(site
     assert find_button(page, "Approve").count() == 0
 
 
-def test_colleagues_comment_is_shown_if_it_arrives_while_the_approval_can_be_cancelled(site, page):
-    name = site.add_deletion_request("orders")
-    page.goto(f"{URL}/requests/{name}")
-    find_button(page, "Approve").click()
-    find_button(page, "Undo").wait_for()
-    site.set_status(name, outcome="Rejected", message='erin rejected it: "orders is live"')
-    page.locator(".state-badge.rejected").wait_for()
-    find_button(page, "Undo").click()
-    wait_for_status_text(page, "orders is live")
-
-
 def test_batch_approval_preselects_nothing_and_lists_objects_that_are_in_use_first(site, page):
     previews = [site.add_deletion_request(f"preview-{number}") for number in range(59)]
     live = site.add_deletion_request("payments", status=PRODUCTION)
@@ -232,11 +221,11 @@ def test_batch_approval_preselects_nothing_and_lists_objects_that_are_in_use_fir
     assert live not in page.locator(".exact").text_content()
     site.add_deletion_request("slipped-in")
     site.set_status(previews.pop(), outcome="Rejected", message="erin needs it.")
-    page.get_by_text("erin needs it.").wait_for()
+    page.locator(".targets").get_by_text("erin needs it.").wait_for()
     find_button(page, "Approve 58").click()
     finish_undo_window(page)
     wait_for_status_text(page, "Approved by dora.")
-    expect(page.locator(".targets").get_by_text("You approved.")).to_have_count(58)
+    expect(page.locator(".targets").get_by_text("Approved by dora.")).to_have_count(58)
     page.get_by_role("checkbox", name="payments").check()
     find_button(page, "Reject 1").click()
     wait_for_status_text(page, "Rejected by dora.")

@@ -93,8 +93,8 @@ def test_passkey_list_shows_each_reviewers_last_signature_with_any_key(site):
     site.register_reviewer("dora", *phones, last_signed="2026-11-22T12:01:00Z")
     shown = httpx.get(f"http://127.0.0.1:{site.local}/passkeys", headers={"host": "localhost"}).text
     titles = re.findall(r"<th>([^<]*)", shown)
-    assert titles[:3] == ["Reviewer", "Last review, with any key", "Passkey"]
-    assert shown.count("<td>dora<td>2026-11-22 12:01:00 UTC<td><bdi>phone-") == 2
+    assert titles[:4] == ["Reviewer", "Expires", "Last review, with any key", "Passkey"]
+    assert shown.count("<td>2026-11-22 12:01:00 UTC<td><bdi>phone-") == 2
 
 
 def test_cluster_name_is_hidden_from_visitors_who_are_not_signed_in(site):

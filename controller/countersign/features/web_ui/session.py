@@ -30,7 +30,8 @@ SIGN_IN_NAMESPACE: Final = f"sign-in@{GROUP}"
 They have their own, so that a sign-in signature can never be used as an approval.
 """
 
-SESSION_LIFETIME: Final = timedelta(days=30)
+SESSION_LIFETIME: Final = timedelta(hours=12)
+"""Signing out only deletes the cookie, so a copy of it works for this long."""
 _CHALLENGE_LIFETIME: Final = timedelta(minutes=5)
 """How long somebody may take to touch their passkey."""
 _COOKIE_FIELDS: Final = 5

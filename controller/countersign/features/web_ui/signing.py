@@ -216,7 +216,10 @@ class ApprovalSubmitter:
         ]
         # Show one status message per outcome, since the messages of change requests with the same
         # outcome differ only by a few seconds in their times.
-        messages = {entry.outcome: entry.message for entry in counted}
+        messages = {}
+        for entry in counted:
+            companions = self._cache.describe_pending_companions(entry)
+            messages[companions or entry.outcome] = companions or entry.message
         return (
             " ".join(messages.values())
             or "Your review is recorded, but the operator has not counted it yet. Check again in a moment."

@@ -21,6 +21,7 @@ from countersign.features.web_ui.signing import (
 from countersign.kube.api import Clock
 from countersign.kube.document import JsonObject
 from countersign.kube.durations import render_duration
+from countersign.kube.times import parse_time
 from countersign.kube.words import format_truncated_list
 from countersign.presentation.batches import describe_batch, format_batch_title, group_into_batches
 from countersign.presentation.change_requests import find_covering_deletions
@@ -55,9 +56,10 @@ from countersign.presentation.timeline import build_timeline
 from countersign.presentation.titles import format_title
 
 _MAX_ROWS: Final = 100
+_PASSKEY_WARNING_PERIOD: Final = timedelta(days=14)
 
 
-class EndedRequestsQuery(BaseModel):
+class EndedRequestsQuery(BaseModel, str_strip_whitespace=True):
     """The query parameters of /happened, which filter the ended change requests."""
 
     agent: Annotated[str, Field(max_length=1024)] = ""
@@ -141,10 +143,16 @@ class PageRenderer:
     def render_inbox(self, viewer: str, search: str = "") -> Response:
         now, inbox = self._clock.now(), self._get_inbox(viewer, search)
         query = f"?{urlencode({'search': search})}" if search else ""
+        soon = now + _PASSKEY_WARNING_PERIOD
         return self.render_template(
             "inbox.html",
             me=viewer,
             search=search,
+            expiring=[
+                passkey
+                for passkey in self._cache.list_valid_passkeys(now, viewer)
+                if viewer and passkey.not_after and parse_time(passkey.not_after) < soon
+            ],
             mine=_build_inbox_table_rows(inbox.mine, now),
             others=_build_inbox_table_rows(inbox.others, now),
             open_access=[
@@ -177,6 +185,8 @@ class PageRenderer:
             viewer, requests, can_review=can_review, has_approved=has_approved
         )
         approved = self._cache.list_approved_requests()
+        companions = self._cache.describe_pending_companions(first)
+        message = companions or format_status_message(first)
         if is_batch:
             template = "batch.html"
             values = _build_batch_template_values(requests, now)
@@ -195,10 +205,10 @@ class PageRenderer:
             },
             # page.js polls /states, and refreshes a single request's page when this changes.
             # A batch's page ignores it, so the first request is enough.
-            version=first.resource_version,
+            version=first.resource_version + companions,
             text=build_text_to_sign(change_requests),
             challenges=_encode_challenges(change_requests, verdicts),
-            message="" if is_pending and not has_approved else format_status_message(first),
+            message="" if is_pending and not has_approved else message,
             has_approved=has_approved and Outcome.REJECTED not in outcomes,
             is_eligible=is_eligible,
             remaining=format_truncated_list(first.remaining_reviewers),
@@ -218,6 +228,7 @@ class PageRenderer:
 
     def _build_request_template_values(self, request: RequestView, now: datetime) -> dict[str, Any]:
         others = self._cache.list_requests_by_user(request.requester.username, request.name)
+        awaits_companions = bool(self._cache.describe_pending_companions(request))
         return {
             "title": format_title(request),
             "request": request,
@@ -227,24 +238,31 @@ class PageRenderer:
             ),
             "resources": list_deleted_resources_for_table(request),
             "details": list_request_details(request, (entry.state for entry in others), now),
-            "timeline": build_timeline(request, now),
+            "timeline": build_timeline(request, now, awaits_companions=awaits_companions),
+            "successors": [
+                other
+                for other in self._cache.list_pending_requests()
+                if other.act == request.act and other.round > request.round
+            ],
         }
 
     def build_request_states(self, viewer: str, names: Sequence[str]) -> JsonObject:
         """Returns the state of each request that still exists.
 
-        The state has the resourceVersion, the message, whether the request is pending without this
-        reviewer's approval, and whether it can still be rejected.
+        The state has the page's version, the message, whether this reviewer's approval counts,
+        whether the request is pending without it, and whether it can still be rejected.
         """
-        return {
-            entry.name: {
-                "version": entry.version,
-                "message": _describe_state_for_viewer(entry, viewer),
+        states = {}
+        for entry in filter(None, map(self._cache.get_change_request_summary, names)):
+            companions = self._cache.describe_pending_companions(entry)
+            states[entry.name] = {
+                "version": entry.version + companions,
+                "message": sanitize_for_display(companions or _describe_state(entry, viewer)),
+                "counts": viewer in entry.approvers,
                 "waits": entry.outcome == Outcome.PENDING and viewer not in entry.approvers,
                 "open": entry.outcome in (Outcome.PENDING, Outcome.APPROVED),
             }
-            for entry in filter(None, map(self._cache.get_change_request_summary, names))
-        }
+        return states
 
     def render_history(self, viewer: str, query: EndedRequestsQuery) -> Response:
         found = self._cache.list_ended_requests(
@@ -258,6 +276,7 @@ class PageRenderer:
             wanted=query,
             more=len(entries) > _MAX_ROWS,
             step=_MAX_ROWS,
+            describe_companions=self._cache.describe_pending_companions,
             deadline=partial(format_undo_deadline, now=self._clock.now()),
         )
 
@@ -300,11 +319,11 @@ def _build_batch_template_values(requests: Sequence[RequestView], now: datetime)
     return {"title": batch.title, "batch": batch, "above": above, "routine": routine}
 
 
-def _describe_state_for_viewer(request: RequestSummary, viewer: str) -> str:
-    message = sanitize_for_display(request.message)
-    if viewer in request.approvers and request.outcome != Outcome.REJECTED:
-        return f"You approved. {message}"
-    return message
+def _describe_state(request: RequestSummary, viewer: str) -> str:
+    """The status message. That of a pending request does not say who has approved."""
+    if viewer in request.approvers and request.outcome == Outcome.PENDING:
+        return f"You approved. {request.message}"
+    return request.message
 
 
 def _must_reviewer_type_target_name(request: RequestView, now: datetime, *, in_batch: bool) -> bool:

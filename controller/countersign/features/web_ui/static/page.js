@@ -5,7 +5,31 @@ const encode = buffer => btoa(String.fromCharCode(...new Uint8Array(buffer)));
 const one = selector => document.querySelector(selector);
 const all = selector => [...document.querySelectorAll(selector)];
 const pause = time => new Promise(resolve => setTimeout(resolve, time));
-const read = address => fetch(address).then(answer => (answer.ok ? answer.json() : null)).catch(() => null);
+
+// Some browsers and company policies block localStorage. Then nothing outlasts the page.
+let storage = {};
+try {
+  localStorage.passkey ??= "null"; // Some block only writing.
+  storage = localStorage;
+} catch {}
+
+// Screen readers announce each change of a message, even to the same text.
+function setText(element, text) {
+  if (element.textContent !== text) element.textContent = text;
+}
+
+let signedOut = false;
+async function get(address) {
+  const answer = await fetch(address, { signal: AbortSignal.timeout(10_000) }).catch(() => null);
+  signedOut = answer?.status === 401;
+  return answer;
+}
+const read = address => get(address).then(answer => (answer?.ok ? answer.json() : null)).catch(() => null);
+
+function showStale(stale) {
+  const why = signedOut ? "You are signed out. Sign in on another tab, or reload." : "Countersign cannot be reached. If this persists, reload.";
+  setText(one(".stale"), stale ? `This page may be out of date. ${why}` : "");
+}
 
 // An error whose message is written for the user. The messages of other errors are never shown.
 class Told extends Error {}
@@ -82,17 +106,17 @@ function onSubmit(selector, action) {
   });
 }
 
-// Fetches this page again and returns it as a document, or null if the server does not answer.
-async function current() {
-  const answer = await fetch(location.href).catch(() => null);
-  return answer && new DOMParser().parseFromString(await answer.text(), "text/html");
+// Fetches this page again and returns one of its elements, or null if the answer lacks it.
+async function current(selector) {
+  const html = await get(location.href).then(answer => answer.text()).catch(() => "");
+  return new DOMParser().parseFromString(html, "text/html").querySelector(selector);
 }
 
 const opened = Date.now();
 const FRESH = 4 * 60 * 1000; // A sign-in challenge is valid for five minutes (session.py).
 
 onSubmit("form.sign-in", async form => {
-  const fresh = Date.now() - opened < FRESH ? form : (await current())?.querySelector("form.sign-in");
+  const fresh = Date.now() - opened < FRESH ? form : await current("form.sign-in");
   const { at, challenge } = (fresh ?? form).dataset;
   await post("/sign-in", { at, ...(await touch(decode(challenge))) }).catch(async error => {
     if (!remembered() || (await counts()) !== false) throw error;
@@ -106,6 +130,8 @@ onSubmit("form.sign-in", async form => {
 // ── signing ──
 
 const HELD = 5000;
+// In `storage`, this and a request's name hold the time at which an approval was sent, until that approval counts.
+const SENT = `sent ${document.body.dataset.me} `;
 // The request's status message that was shown last. A new one is not shown while the form is being submitted.
 let shown = "";
 // The rows of a page with several requests. No row is added later, so the reviewer signs only what they have read.
@@ -114,6 +140,7 @@ const whole = one(".exact")?.textContent;
 const box = row => row.querySelector("[type=checkbox]");
 const takes = (row, verdict) => row.dataset[verdict === "Reject" ? "open" : "waits"] !== "false";
 const chosen = verdict => rows.filter(row => box(row).checked && takes(row, verdict));
+const routine = () => rows.filter(row => "routine" in box(row).dataset && takes(row, "Approve"));
 
 // Returns the list to sign, with only the requests in these rows (signatures/statement_list.py).
 function listOf(some) {
@@ -127,6 +154,11 @@ function count() {
     button.querySelector("span").textContent = chosen(button.value).length || "";
     button.hidden = !rows.some(row => takes(row, button.value));
   }
+  const select = one(".select");
+  if (select) {
+    setText(select, `Select the ${routine().length} without a warning`);
+    select.parentElement.hidden = !routine().length;
+  }
   one(".exact").textContent = listOf(rows.filter(row => box(row).checked));
 }
 
@@ -139,21 +171,34 @@ function checkNames(places) {
   }
 }
 
-// Offers Undo for HELD milliseconds, and returns whether the approval should be sent.
-// If the reviewer leaves or hides the page, it returns true at once: they have read "Approved",
-// and the browser may never run a hidden page's script again.
-async function stands() {
+// A rejection that stops an agent takes a second press, so that the reviewer reads that first.
+let warned = "";
+function warnOfStops(places) {
+  const stops = [...new Set(places.map(place => place.dataset.stop))].join(" ").trim();
+  if (!stops || stops === warned) return;
+  warned = stops;
+  throw new Told(`Nothing is rejected yet: press Reject again. ${stops}`);
+}
+
+// Offers Undo for HELD milliseconds. Returns why the approval is cancelled, or "" if it should be sent.
+// If the reviewer leaves or hides the page, it returns at once: the browser may never run its script again.
+async function hold(form, names) {
   const undo = one(".undo");
   const over = new AbortController();
-  show("Approved.");
+  show(`Sending your approval in ${HELD / 1000} seconds…`);
   undo.hidden = false;
   focus(undo);
   const result = await new Promise(resolve => {
     const on = (target, name, listener) => target.addEventListener(name, listener, { signal: over.signal });
-    on(undo, "click", () => resolve(false));
-    on(window, "pagehide", () => resolve(true));
-    on(document, "visibilitychange", () => document.hidden && resolve(true));
-    setTimeout(resolve, HELD, true);
+    on(undo, "click", () => resolve("Undone. Nothing was sent."));
+    on(form, "followed", ({ detail: states }) => {
+      if (!names.some(name => states[name]?.open === false)) return;
+      shown = form.dataset.message;
+      resolve(`Nothing was sent, because ${rows.length ? "a selected" : "the"} request has ended. ${shown}`);
+    });
+    on(window, "pagehide", () => resolve(""));
+    on(document, "visibilitychange", () => document.hidden && resolve(""));
+    setTimeout(resolve, HELD, "");
   });
   over.abort();
   undo.hidden = true;
@@ -165,6 +210,7 @@ onSubmit("form.sign", async (form, { value: verdict, dataset }) => {
   const as_list = rows.length > 0;
   if (as_list && !some.length) throw new Told("Select at least one request.");
   if (verdict === "Approve") checkNames(as_list ? some : [form]);
+  if (verdict === "Reject") warnOfStops(as_list ? some : [form]);
   const challenge = decode(dataset.challenge); // The challenge ends with the SHA-512 digest of the text to sign.
   if (as_list) challenge.set(new Uint8Array(await crypto.subtle.digest("SHA-512", new TextEncoder().encode(listOf(some)))), challenge.length - 64);
   const names = as_list ? some.map(row => row.dataset.name) : [form.dataset.names];
@@ -173,8 +219,12 @@ onSubmit("form.sign", async (form, { value: verdict, dataset }) => {
   boxes.disabled = true; // Changing the selection now would not change what is signed.
   try {
     const answer = await touch(challenge);
-    if (verdict === "Approve" && !(await stands())) return "Undone. Nothing was sent.";
-    show("Recording your review…");
+    if (verdict === "Approve") {
+      const cancelled = await hold(form, names);
+      if (cancelled) return cancelled;
+      for (const name of names) storage[SENT + name] = Date.now();
+    }
+    show("Sending your review…");
     const told = await post("/sign", { ...signed, ...answer });
     if (form.comment) form.comment.value = ""; // Otherwise a later rejection would send it again.
     await follow(form);
@@ -185,13 +235,51 @@ onSubmit("form.sign", async (form, { value: verdict, dataset }) => {
   }
 });
 
-// Updates the page with the current state of the requests, and keeps what the reviewer has typed.
-async function follow(form) {
-  const names = form.dataset.names.split(" ");
+// Returns the states of the requests that still exist, by name, or null if they cannot be read.
+async function readStates(names) {
   const states = {};
   for (let start = 0; start < names.length; start += 25) { // Proxies reject long URLs.
-    Object.assign(states, await read(`/states?${new URLSearchParams(names.slice(start, start + 25).map(name => ["name", name]))}`));
+    const some = await read(`/states?${new URLSearchParams(names.slice(start, start + 25).map(name => ["name", name]))}`);
+    if (!some) return null;
+    Object.assign(states, some);
   }
+  return states;
+}
+
+// Names the approvals that were sent and do not count. The page that sent them may have closed before the answer came.
+async function keepReportingUnstored(notice) {
+  notice.querySelector("button").addEventListener("click", () => {
+    for (const link of notice.querySelectorAll("a")) delete storage[SENT + link.text];
+    notice.hidden = true;
+  });
+  for (; ; await pause(1000)) {
+    const isDue = key => key.startsWith(SENT) && Date.now() - storage[key] > 2000; // Until then, it may be on its way.
+    const due = Object.keys(storage).filter(isDue).map(key => key.slice(SENT.length));
+    const states = !document.hidden && !one(".busy") && (await readStates(due));
+    if (!states) continue;
+    for (const name of due) if (states[name]?.counts !== false) delete storage[SENT + name];
+    const links = due.filter(name => SENT + name in storage).map(name => Object.assign(document.createElement("a"), { href: `/requests/${name}`, text: name }));
+    const list = notice.querySelector("span");
+    if (list.textContent !== links.map(link => link.text).join("")) list.replaceChildren(...links);
+    notice.hidden = !links.length;
+  }
+}
+if (document.body.dataset.me) keepReportingUnstored(one(".unstored"));
+
+// Updates the page with the current state of the requests, and keeps what the reviewer has typed.
+async function follow(form) {
+  const states = await readStates(form.dataset.names.split(" "));
+  if (!states) return showStale(true);
+  if (rows.length) updateRows(form, states);
+  const { version } = states[form.dataset.names] ?? form.dataset;
+  const hasChanged = !rows.length && version !== form.dataset.version;
+  const fresh = hasChanged && (await current("form.sign"));
+  if (fresh) updateParts(form, fresh);
+  showStale(hasChanged && !fresh);
+  form.dispatchEvent(new CustomEvent("followed", { detail: states }));
+}
+
+function updateRows(form, states) {
   for (const row of rows) {
     const { waits, open, message } = states[row.dataset.name] ?? {};
     if (waits === undefined) continue;
@@ -200,20 +288,23 @@ async function follow(form) {
     Object.assign(row.dataset, { waits, open });
     const state = row.querySelector(".state");
     const text = waits ? "" : message;
-    if (state.textContent !== text) state.textContent = text;
+    if (state.textContent !== text) form.dataset.message = text && `${row.querySelector("a").text}: ${text}`;
+    setText(state, text);
   }
-  if (rows.length) return count();
-  const { version } = states[names[0]] ?? form.dataset;
-  const fresh = version !== form.dataset.version && (await current())?.querySelector("form.sign");
-  if (!fresh) return;
-  form.dataset.version = fresh.dataset.version;
+  count();
+  // The address names a request of the batch. After a reload, the batch has only those that still wait.
+  const waiting = rows.find(row => takes(row, "Approve"));
+  if (waiting) history.replaceState(null, "", `/together/${waiting.dataset.name}${location.search}`);
+}
+
+function updateParts(form, fresh) {
   for (const part of fresh.querySelectorAll("[data-part]")) {
     const old = form.querySelector(`[data-part=${part.dataset.part}]`);
     if (old.innerHTML === part.innerHTML) continue;
     if (old.contains(document.activeElement)) said.focus({ preventScroll: true });
     old.replaceChildren(...part.childNodes);
   }
-  form.dataset.message = fresh.dataset.message;
+  Object.assign(form.dataset, fresh.dataset);
 }
 
 async function keepFollowing(form) {
@@ -226,7 +317,7 @@ async function keepFollowing(form) {
   if (rows.length) {
     form.addEventListener("change", count);
     one(".select")?.addEventListener("click", () => {
-      for (const row of rows) if ("routine" in box(row).dataset && takes(row, "Approve")) box(row).checked = true;
+      for (const row of routine()) box(row).checked = true;
       count();
     });
     count();
@@ -234,6 +325,8 @@ async function keepFollowing(form) {
   setInterval(() => (form.dataset.version = ""), 60_000); // Forces a refresh, because "just now" and the time left become outdated.
   for (;;) {
     if (form.dataset.message !== shown && !form.classList.contains("busy")) show((shown = form.dataset.message));
+    // Whether a text fits into its fold depends on the screen.
+    for (const text of all(".folded:not([open]) summary > span")) text.parentElement.classList.toggle("whole", text.scrollHeight <= text.clientHeight);
     await pause(1000);
     if (!document.hidden) await follow(form).catch(console.error);
   }
@@ -243,16 +336,9 @@ if (one("form.sign")) keepFollowing(one("form.sign"));
 // ── the first passkey ──
 
 // The passkey that was created in this browser and is not registered yet.
-// This variable is the fallback for localStorage, which some browsers and company policies block.
-let made = null;
 function remembered(fresh) {
-  if (fresh !== undefined) made = fresh;
-  try {
-    if (fresh !== undefined) localStorage.passkey = JSON.stringify(fresh);
-    return JSON.parse(localStorage.passkey);
-  } catch {
-    return made;
-  }
+  if (fresh !== undefined) storage.passkey = JSON.stringify(fresh);
+  return JSON.parse(storage.passkey ?? "null");
 }
 const counts = () => read(`/registered?${new URLSearchParams({ fingerprint: remembered()?.fingerprint })}`);
 
@@ -325,14 +411,15 @@ const live = one("[data-live]");
 if (live) {
   setInterval(async () => {
     if (document.hidden) return;
-    const page = await current();
-    if (page?.querySelector("form.sign-in")) location.reload(); // The session has ended, so show the sign-in form.
-    const fresh = page?.querySelector("[data-live]");
+    const fresh = await current("[data-live], form.sign-in");
+    if (fresh?.matches("form")) return location.reload(); // The session has ended, so show the sign-in form.
+    showStale(!fresh);
     if (!fresh || fresh.innerHTML === live.innerHTML) return;
     const focused = live.contains(document.activeElement) && document.activeElement;
     live.replaceChildren(...fresh.childNodes);
     const same = focused && [...live.querySelectorAll("a")].find(each => each.getAttribute("href") === focused.getAttribute("href"));
     if (focused) (same ?? live.parentElement).focus({ preventScroll: true });
-    if (document.title !== page.title) document.title = live.previousElementSibling.textContent = page.title; // Screen readers announce this element.
+    const { title } = fresh.ownerDocument;
+    if (document.title !== title) document.title = live.previousElementSibling.textContent = title; // Screen readers announce this element.
   }, 5000);
 }
