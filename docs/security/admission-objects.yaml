@@ -2191,7 +2191,7 @@ admissionObjects:
     rules:
     - apiGroups: ['']
       apiVersions: ['*']
-      operations: [DELETE, UPDATE]
+      operations: [CREATE, UPDATE, DELETE]
       resources:
       - configmaps
       - endpoints
@@ -2221,7 +2221,7 @@ admissionObjects:
       - scheduling.k8s.io
       - storage.k8s.io
       apiVersions: ['*']
-      operations: [DELETE, UPDATE]
+      operations: [CREATE, UPDATE, DELETE]
       resources: ['*']
       scope: '*'
     failurePolicy: Fail
@@ -2243,19 +2243,30 @@ admissionObjects:
     - name: condition-2
       expression: >-
         !((request.?dryRun.orValue(false))
-        || (has(oldObject.metadata.deletionTimestamp))
+        || ((oldObject != null)
+        && ((has(oldObject.metadata.deletionTimestamp))
         || ((request.resource.resource + (request.resource.group == "" ? "" : "." + request.resource.group) in ["pods",
         "replicasets.apps", "controllerrevisions.apps", "endpointslices.discovery.k8s.io", "jobs.batch"])
-        && (oldObject.metadata.?ownerReferences.orValue([]).exists(owner, owner.?controller.orValue(false)))))
+        && (oldObject.metadata.?ownerReferences.orValue([]).exists(owner, owner.?controller.orValue(false)))))))
     - name: condition-3
       expression: >-
-        (request.operation in ["DELETE"])
-        || (object.?metadata.ownerReferences.orValue([]).exists(new, (oldObject == null
+        ((request.operation in ["DELETE"])
+        || ((request.operation in ["UPDATE"])
+        && (object.?metadata.ownerReferences.orValue([]).exists(new, (oldObject == null
         || !(oldObject.?metadata.ownerReferences.orValue([]).exists(old, old.?apiVersion.orValue("") ==
         new.?apiVersion.orValue("")
         && !((!(old.?kind.orValue("") == new.?kind.orValue(""))
         || !(old.?name.orValue("") == new.?name.orValue(""))
-        || !(old.?uid.orValue("") == new.?uid.orValue("")))))))))
+        || !(old.?uid.orValue("") == new.?uid.orValue("")))))))))))
+        || ((request.operation == "UPDATE" ? object.metadata.name.startsWith("sh.helm.release.v1.")
+        && object.metadata.?labels.status.orValue("") == "uninstalling" : request.operation == "DELETE" ?
+        oldObject.metadata.?annotations["meta.helm.sh/release-name"].hasValue()
+        || (oldObject != null ? oldObject :
+        object).?metadata.annotations["helm.sh/hook"].orValue("").lowerAscii().contains("pre-delete") : (oldObject != null ?
+        oldObject : object).?metadata.annotations["helm.sh/hook"].orValue("").lowerAscii().contains("pre-delete")
+        && !(request.resource.resource in ["configmaps", "secrets", "serviceaccounts"]
+        && (oldObject != null ? oldObject :
+        object).?metadata.annotations["helm.sh/hook"].orValue("").lowerAscii().matches("install|upgrade|rollback|test"))))
   - name: always.history.kube-countersign.dev
     clientConfig:
       service:

@@ -39,6 +39,9 @@ The agent is not registered:
 The object is missing or has no name:
 - "NO SUCH OBJECT: … was deleted, or a new object has its name"
 - reviewers cannot approve a generated
+A Helm release that the agent cannot uninstall:
+- A person must uninstall this release
+- An agent creates a pre-delete or post-delete hook only
 The object is already being deleted:
 - "ALREADY BEING DELETED: … is terminating"
 Malformed admission requests:
@@ -107,6 +110,8 @@ Access to nodes and the control plane:
 Roles, certificates and other credentials:
 - Agents may not bind roles that grant permissions which agents may not have
 - Agents may not write roles that grant permissions which agents may not have
+- Agents may grant starting pods only in a namespace whose label enforces the Pod Security level
+- Agents may not grant writes with a ClusterRole or ClusterRoleBinding
 - Agents may not write ClusterRoles that aggregate, or are aggregated, by labels
 - Agents may not write bootstrap tokens
 - Agents may not change the ConfigMaps aws-auth and extension-apiserver-authentication

@@ -6,10 +6,10 @@
 # - Agents still delete ConfigMaps and other unprotected kinds without approval, and these are now permanently lost.
 #   That includes the Secrets that they created, and Helm's release Secrets. A value that they overwrite is lost too.
 # - A Secret goes with its owner. An agent can delete an unprotected owner, such as a SealedSecret, without approval.
-# - Unprotected deletions leave no record, not even in the decision log. Only the API server's audit log can name the agent.
+# - The decision log shows only that an agent attempted an unprotected deletion, and not whether it succeeded.
 # - The limits on objects end, so agents may write very large ones, such as a RoleBinding with 8,000 subjects.
 # - undo restores nothing, whoever deleted it. Turning it on after an accident is too late.
-# - An agent whose deletion was denied can go on to delete the unprotected objects around its target.
+# - Nothing shows who created a ConfigMap or a Job. So while its request waits, an agent cannot delete its own ones there.
 #
 # The values under `default` apply only to the environment `default`. Another ProtectedEnvironment, such as one that
 # `kubectl countersign protect` creates, retains volumes again and copies their PVCs, unless it has `keepDeleted: 0s` too.

@@ -25,7 +25,7 @@ rules:
   verbs: [get, create]
 # The evidence of when deletions were recorded.
 - {apiGroups: [""], resources: [configmaps], resourceNames: [coverage], verbs: [update]}
-# What it has answered to agents' Helm uninstallations in the last minute.
+# What it has answered to agents' recent Helm uninstallations.
 - {apiGroups: [""], resources: [configmaps], resourceNames: [uninstallations], verbs: [patch]}
 - apiGroups: [""]
   resources: [secrets]

@@ -14,10 +14,13 @@ missing, and `sentences.py` the messages that programs parse.
 The other files are of three sorts:
 
 - Tables of kinds and keys. `protected_kinds.py` is the main one. `data_owners.py`, `deployers.py`,
-  `pod_kinds.py`, `deletion_triggers.py`, `finalizers.py` and `built_in_groups.py` are the others.
+  `pod_kinds.py`, `deletion_triggers.py`, `finalizers.py`, `ephemeral.py` and `built_in_groups.py`
+  are the others.
 - Formats that one component stores and another reads: `digests.py` and `dependents.py` for change
   requests, `intent.py` for cloud token requests, `retained_volumes.py` and `advance_retention.py`
   for volumes, `protection_levels.py` for namespaces, `suspension.py` for agents, and `history.py`
   for the names of the history's objects.
-- Small shared definitions: `cloud.py`, `usernames.py` and `quantity.py`.
+- Small shared definitions: `cloud.py`, `named_object.py`, `usernames.py` and `quantity.py`.
+
+`helm.py` and `helm_storage.py` know how Helm names and stores a release.
 """

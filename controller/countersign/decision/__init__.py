@@ -27,6 +27,7 @@ Two groups of files stand beside that path:
   `lookalike.py` and `passkeys.py`. `new_approval.py` validates an Approval, and `labels.py` says
   which of our labels and annotations a written object gets.
 - `open_requests.py` says whether an open change request still needs approval, `limits.py` how many
-  may be pending, and `follow_up.py` what is denied to an agent meanwhile. `undo_window.py` says how
-  long deleted data is retained, and `key_expiry.py` when too few reviewers will have a valid key.
+  may be pending, and `blocks.py` and `follow_up.py` what is denied to an agent meanwhile.
+  `undo_window.py` says how long deleted data is retained, and `key_expiry.py` when too few reviewers
+  will have a valid key.
 """

@@ -17,6 +17,10 @@ through `app.py` and `routes.py`, and the steps share it as the `Admission` of `
 `decider.py` runs steps 2 to 4 for one protected change. `write_access.py` uses it to answer /access,
 and to check an agent's access for the other routes. docs/architecture.md has a table of the routes.
 
+`writes.py` answers for agents' other writes. It asks `follow_up.py`, and `uninstallations.py` for the
+parts of a `helm uninstall`. That judges a release with `release_check.py`, and shares its answer
+with the other replicas through `uninstallation_verdicts.py`.
+
 `dependencies.py` defines what the steps do their I/O with, and `metrics.py` has the metrics.
 Optional features add their routes and the history through `extension.py`.
 

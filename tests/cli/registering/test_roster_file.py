@@ -48,7 +48,7 @@ MISTAKES = {
     "no roster name": (edit("name: company\n", ""), 1, "name is missing"),
     "no username": (edit("[ben@example.com]", "[]"), 10, "usernames"),
     "no list": (edit("[shop]", "shop"), 5, "Write a list"),
-    "helm as a word": (edit("[shop]", "[shop]\n  helm: no"), 6, "Write true or false"),
+    "helm as a word": (edit("[shop]", "[shop]\n  helm: maybe"), 6, "Write true or false"),
     "helm as a list": (edit("[shop]", "[shop]\n  helm: [shop]"), 6, "Write true or false"),
     "only a name": (ROSTER + "  - cem\n", 14, "Write an entry with the fields name, usernames"),
     "nested list": (edit("[ben@example.com]", "[[ben]]"), 11, "Write text here"),
@@ -95,6 +95,11 @@ def test_missing_file_is_reported(tmp_path):
 @pytest.mark.parametrize("encoding", ["utf-8-sig", "utf-16", "cp1252"])
 def test_file_may_be_saved_on_windows(read, encoding):
     assert read(f"# Jürgen's team\n{ROSTER}".replace("\n", "\r\n"), encoding) == read(ROSTER)
+
+
+@pytest.mark.parametrize(("word", "uses_helm"), [("True", True), ("yes", True), ("FALSE", False)])
+def test_helm_takes_yamls_other_words_for_true_and_false(read, word, uses_helm):
+    assert read(edit("[shop]", f"[shop]\n  helm: {word}")).teams[0].uses_helm is uses_helm
 
 
 def test_username_is_never_stored_garbled(read):

@@ -183,9 +183,10 @@ def _read_text(node: yaml.Node) -> str:
 
 
 def _read_boolean(node: yaml.Node) -> bool:
-    if node.value not in ("true", "false"):
+    value = yaml.SafeLoader.bool_values.get(str(node.value).lower())
+    if value is None:
         raise _MistakeError(node, "Write true or false.")
-    return bool(node.value == "true")
+    return bool(value)
 
 
 def _read_name(node: yaml.Node, pattern: str = DNS_SUBDOMAIN) -> str:

@@ -6,9 +6,9 @@ A *webhook entry* is something else: one item of `webhooks` in a webhook configu
 
 The webhook records a write in four steps:
 
-1. `endpoint.py` receives the review. `follow_up.py` may deny it. `routing.py` may leave a deletion
-   to /validate, which then calls the recorder itself.
-2. `recorder.py` decides whether it is recorded; `kinds.py` says what never is. If an agent destroys
+1. `writes.py` receives the write. `routing.py` may leave a deletion to /validate, which then calls
+   the recorder itself.
+2. `recorder.py` decides whether it is recorded; api/ephemeral.py says what never is. If an agent destroys
    what it did not create (`destruction.py`, `creations.py`), `copy_rule.py` requires a stored copy.
    `object_limits.py` keeps agents from writing objects that could not be copied.
 3. `drafts.py` builds the entry. Its body (`bodies.py`) has the deleted object, or the changed
@@ -17,9 +17,6 @@ The webhook records a write in four steps:
 
 A deletion that needs its copy also goes through these steps at a route that fails closed. That one
 stores nothing, and waits for the entry (`waiting.py`).
-
-Before those steps, `uninstallations.py` allows or denies an agent's `helm uninstall` as a whole. It reads
-the release with `helm_storage.py`, and stores its answer with `uninstallation_verdicts.py`.
 
 `always.py` takes the place of the first two steps for `recordDeletions: Always`, and for what
 operators delete beside an approved deletion (`always_routes.py`). `always_scope.py` and

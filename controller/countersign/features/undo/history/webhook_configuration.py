@@ -132,7 +132,8 @@ _HOOK_EVENTS: Final = (
     f'(oldObject != null ? oldObject : object).?metadata.annotations["{HOOK_ANNOTATION}"]'
     '.orValue("").lowerAscii()'
 )
-_IS_PART_OF_UNINSTALLATION: Final = f"""\
+_IS_PART_OF_UNINSTALLATION: Final = " ".join(
+    f"""
 request.operation == "UPDATE"
   ? object.metadata.name.startsWith("sh.helm.release.v1.")
     && object.metadata.?labels.status.orValue("") == "uninstalling"
@@ -141,7 +142,9 @@ request.operation == "UPDATE"
     || {_HOOK_EVENTS}.contains("pre-delete")
 : {_HOOK_EVENTS}.contains("pre-delete")
   && !(request.resource.resource in {quote_string_list(PASSIVE_HOOK_KINDS)}
-    && {_HOOK_EVENTS}.matches("install|upgrade|rollback|test"))"""
+    && {_HOOK_EVENTS}.matches("install|upgrade|rollback|test"))
+""".split()
+)
 """Helm's record, a release's object, or a pre-delete hook but for `helm.recreates_hook_in_use`."""
 _HOME_OF_RELEASE: Final = (
     f'(oldObject != null ? oldObject : object).?metadata.annotations["{RELEASE_NAMESPACE_ANNOTATION}"]'
