@@ -18,10 +18,11 @@ import yaml
 
 from countersign.api.history import LABEL_NAMESPACE
 from countersign.api.names import ANNOTATION_UNINSTALLATION, ANNOTATION_WITHDRAWN, RBAC
+from countersign.api.v1alpha1.base import is_in_force
 from tests.controlplane import chart, conda, waiting
 from tests.controlplane.api import path
 from tests.controlplane.balancer import two_replicas
-from tests.controlplane.objects import manifest, pod, unique_name
+from tests.controlplane.objects import DEFAULT, manifest, pod, unique_name
 from tests.controlplane.progress import Progress
 from tests.support.person import ShellUser
 
@@ -85,6 +86,11 @@ class Release:
         assert self.read_status() == status, self.last.stderr
         assert hooks_after.keys() == hooks_before.keys(), "no hook runs, and none is lost"
         return False
+
+    def wait_until_in_force(self):
+        """Replicas that disagree on this deny an approved deletion, so no cache may lag before."""
+        for url in (DEFAULT, path("agentidentities", self.agent)):
+            waiting.until(lambda url=url: is_in_force(self.cluster.api.get(url)), f"{url}: InForce")
 
     def read_status(self):
         done = self.helm("alice", "status", "shop", "--output", "json")
@@ -221,7 +227,7 @@ class TestTwoReplicas:
                 reference = {"apiGroup": RBAC, "kind": "ClusterRole", "name": role}
                 binding = manifest("RoleBinding", role, roleRef=reference, subjects=[account])
                 cluster.api.create(path("rolebindings", namespace=namespace), binding)
-        cluster.wait_in_force()
+        release.wait_until_in_force()
         yield release
         disk = path("persistentvolumeclaims", "data", namespace=release.namespace)
         cluster.patch("admin", disk, {"metadata": {"finalizers": None}})
@@ -264,6 +270,7 @@ class TestTwoReplicas:
         finally:
             killer.join()
             replicas.start()
+        release.wait_until_in_force()
 
     def uninstall_and_answer(self, release, proxy, draw):
         """Returns whether the release is gone."""
