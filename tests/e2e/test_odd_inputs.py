@@ -17,12 +17,12 @@ import pytest
 
 from countersign.api.types import Meta, Namespace, Profile, Target
 from countersign.api.v1alpha1 import parse_agent_identity, parse_environment
+from countersign.features.undo.history.outage_webhooks import build_outage_webhooks
 from countersign.features.undo.history.webhook_configuration import (
     ApprovedDeletionTargets,
     build_agent_webhooks,
     build_history_webhook_configuration,
     build_history_webhooks,
-    build_outage_webhooks,
 )
 from countersign.operator.protection.compile import build_admission_objects
 from countersign.operator.protection.observed_owners import group_data_owners_by_kind

@@ -19,10 +19,10 @@ from countersign.api.types import (
     Selector,
     SelectorRequirement,
 )
+from countersign.features.undo.history.outage_webhooks import build_outage_webhooks
 from countersign.features.undo.history.webhook_configuration import (
     ApprovedDeletionTargets,
     build_history_webhooks,
-    build_outage_webhooks,
 )
 from countersign.policies.shards import split_identities_into_cel_shards
 from tests.policies._cluster import DEFAULT, GOLD, IDENTITIES, SITE, find_webhook_configuration

@@ -565,7 +565,7 @@ def test_posed_record_in_an_unprotected_namespace_opens_no_request_elsewhere(har
     assert not harness.world.list_change_requests()
 
 
-def test_release_stays_whole_if_its_copies_have_no_room():
+def test_release_stays_whole_if_the_agents_share_is_full():
     harness = HistoryHarness()
     own = Release(harness, "own").add("configmaps", "mine", is_own=True)
     approved = Release(harness, "approved").add("deployments", "web")

@@ -80,7 +80,7 @@ class WriteHistory(Protocol):
     async def wait_for_copy(self, request: Request) -> AdmissionAnswer:
         """Allow a write once `record_write`, on any replica, has stored the copy that it needs."""
 
-    async def lacks_room(self, request: Request) -> bool:
+    async def exceeds_share(self, request: Request) -> bool:
         """Whether the write needs a copy, and the agent's share of the history is full."""
 
     def deny_if_copy_is_owed(self, request: Request, status: HTTPStatus) -> AdmissionAnswer | None:

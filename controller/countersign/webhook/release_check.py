@@ -3,7 +3,7 @@
 It asks what Helm's requests will meet, in this order:
 
 1. RBAC. An agent can forge a record, so nothing is read or opened for what it may not delete.
-2. For each object: /rules, /validate, write access, room in the history, and follow-up denials.
+2. For each object: /rules, /validate, write access, the share of the history, and follow-up denials.
 """
 
 import asyncio
@@ -208,15 +208,15 @@ class ReleaseCheck:
             answer = await context.pipeline.decide(deletion, rules=True)
             if not answer.allowed:
                 return answer
-        needs_room = True
+        needs_copy = True
         if is_protected:
             answer = await context.pipeline.decide(deletion, rules=False)
             if not answer.allowed:
                 return answer
-            needs_room = answer.reason not in (*BY_APPROVAL, Reason.OWN_WORK)
+            needs_copy = answer.reason not in (*BY_APPROVAL, Reason.OWN_WORK)
         if without_access := await context.write_access.find_denial(deletion):
             return without_access
-        if needs_room and self._history and await self._history.lacks_room(deletion.request):
+        if needs_copy and self._history and await self._history.exceeds_share(deletion.request):
             self.add_doubt(denial.deny_uninstallation_by_agent(_SHARE_FULL))
         return await self._find_follow_up_denial(deletion.request, notes_attempt=False)
 

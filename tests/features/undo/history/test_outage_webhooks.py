@@ -12,7 +12,7 @@ from countersign.api.helm import build_release_annotations
 from countersign.api.history import READY_PATH
 from countersign.api.names import GROUP, OUTAGE_HINT_PATH
 from countersign.api.types import Mode, Selector
-from countersign.features.undo.history.webhook_configuration import build_outage_webhooks
+from countersign.features.undo.history.outage_webhooks import build_outage_webhooks
 from countersign.policies.objects import build_client_config
 from countersign.policies.shards import split_identities_into_cel_shards
 from tests.policies._cluster import ALICE, DEFAULT, IDENTITIES, KIRO, SITE

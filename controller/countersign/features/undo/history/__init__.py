@@ -24,7 +24,8 @@ operators delete beside an approved deletion (`always_routes.py`). `always_scope
 `coverage_*.py` files keep evidence of when copies may have been missed.
 
 The operator keeps the history working. `webhook_reconciler.py` writes the configuration that sends
-writes to the webhook (`webhook_configuration.py`), and `health.py` tests that the store works.
+writes to the webhook (`webhook_configuration.py`, `outage_webhooks.py`), and `health.py` tests that
+the store works.
 `pruner.py` deletes expired entries and those that `eviction.py` selects, which spares the first
 copies (`shares.py`). `admission_objects.py` copies the kinds that no webhook sees.
 `label_writes.py` looks up for reviewers which labels agents have changed, and what else.

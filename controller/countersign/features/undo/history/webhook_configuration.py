@@ -2,7 +2,7 @@
 
 It selects the changes that the API server sends to the history (docs/operations/undo.md).
 
-Ordinary work is allowed while the webhook is down, except what `build_outage_webhooks` denies to
+Ordinary work is allowed while the webhook is down, except what outage_webhooks.py denies to
 agents. Objects that are deleted under an approval wait for the webhook, which is the exception to
 invariant 9 of docs/architecture.md. The webhook entry for discarding retained data also
 fails closed.
@@ -20,8 +20,6 @@ from countersign.api.built_in_groups import BUILT_IN_GROUPS
 from countersign.api.deletion_triggers import ARGO_CD_TRACKING_ID
 from countersign.api.ephemeral import RECORDED_CORE_RESOURCES, RECREATED_BY_CONTROLLERS
 from countersign.api.helm import (
-    HOOK_ANNOTATION,
-    PASSIVE_HOOK_KINDS,
     RELEASE_NAME_ANNOTATION,
     RELEASE_NAMESPACE_ANNOTATION,
 )
@@ -38,7 +36,6 @@ from countersign.api.names import (
 )
 from countersign.api.protected_kinds import CRDS
 from countersign.api.types import Mode, ProtectedEnvironment, ProtectFrom
-from countersign.decision.snapshot import EnvironmentIndex, Snapshot
 from countersign.features.undo.history.always_scope import NamespaceSet
 from countersign.features.undo.history.entry import HEADER_KEY
 from countersign.features.undo.history.kinds import COPIED_IN_KUBE_SYSTEM, is_custom_resource_group
@@ -52,7 +49,6 @@ from countersign.kube.cel import (
 )
 from countersign.kube.document import Json
 from countersign.kube.owner import build_owner_reference
-from countersign.policies.data_deletion import GAINS_OWNER_BY_AGENT
 from countersign.policies.matching import (
     build_is_human_cel,
     build_is_machine_cel,
@@ -81,7 +77,7 @@ ALWAYS_CLUSTER_PATH: Final = "/cluster-deletions"
 """During an upgrade, the previous operator's entries still post here. Remove it in the next release."""
 OPERATORS_PATH: Final = "/operator-deletions"
 """The path for the deletions of operator_scope.py, whose headers get the key `besideApproval`."""
-_NAMESPACE_NAME_LABEL: Final = "kubernetes.io/metadata.name"
+NAMESPACE_NAME_LABEL: Final = "kubernetes.io/metadata.name"
 _SCALES: Final = ResourceRule(
     "apps", ["deployments/scale", "replicasets/scale", "statefulsets/scale"], ["UPDATE"]
 )
@@ -114,9 +110,9 @@ _DEPLOYER_KEYS: Final = (
     ("labels", "kustomize.toolkit.fluxcd.io/name"),
 )
 """The labels and annotations by which Helm, Argo CD and Flux track their objects."""
-_IS_DRY_RUN: Final = "request.?dryRun.orValue(false)"
-_IS_TERMINATING: Final = "has(oldObject.metadata.deletionTimestamp)"
-_IS_RECREATED: Final = join_with_and(
+IS_DRY_RUN: Final = "request.?dryRun.orValue(false)"
+IS_TERMINATING: Final = "has(oldObject.metadata.deletionTimestamp)"
+IS_RECREATED: Final = join_with_and(
     'request.resource.resource + (request.resource.group == "" ? "" : "." + request.resource.group) '
     f"in {quote_string_list(RECREATED_BY_CONTROLLERS)}",
     "oldObject.metadata.?ownerReferences.orValue([])"
@@ -128,33 +124,11 @@ _IS_NAMESPACE_WITHOUT_RELEASE: Final = join_with_and(
     'request.resource.group == "" && request.resource.resource == "namespaces"',
     f"!oldObject.metadata.?annotations[{quote_string(RELEASE_NAME_ANNOTATION)}].hasValue()",
 )
-_HOOK_EVENTS: Final = (
-    f'(oldObject != null ? oldObject : object).?metadata.annotations["{HOOK_ANNOTATION}"]'
-    '.orValue("").lowerAscii()'
-)
-_IS_PART_OF_UNINSTALLATION: Final = " ".join(
-    f"""
-request.operation == "UPDATE"
-  ? object.metadata.name.startsWith("sh.helm.release.v1.")
-    && object.metadata.?labels.status.orValue("") == "uninstalling"
-: request.operation == "DELETE"
-  ? oldObject.metadata.?annotations["{RELEASE_NAME_ANNOTATION}"].hasValue()
-    || {_HOOK_EVENTS}.contains("pre-delete")
-: {_HOOK_EVENTS}.contains("pre-delete")
-  && !(request.resource.resource in {quote_string_list(PASSIVE_HOOK_KINDS)}
-    && {_HOOK_EVENTS}.matches("install|upgrade|rollback|test"))
-""".split()
-)
-"""Helm's record, a release's object, or a pre-delete hook but for `helm.recreates_hook_in_use`."""
-_HOME_OF_RELEASE: Final = (
-    f'(oldObject != null ? oldObject : object).?metadata.annotations["{RELEASE_NAMESPACE_ANNOTATION}"]'
-    '.orValue(request.?namespace.orValue(""))'
-)
-_WRITES: Final = ("CREATE", "UPDATE")
+WRITES: Final = ("CREATE", "UPDATE")
 # Seconds.
 _DELETION_TIMEOUT: Final = 5
 BURST_TIMEOUT: Final = 10
-NO_DRY_RUN: Final = build_named_match_condition("no-dry-run", f"!{_IS_DRY_RUN}")
+NO_DRY_RUN: Final = build_named_match_condition("no-dry-run", f"!{IS_DRY_RUN}")
 
 
 @dataclass(frozen=True, slots=True)
@@ -213,19 +187,19 @@ def build_agent_webhooks(
     entries = []
     for index, shard in enumerate(agent_shards):
         entries.append(
-            _build_history_webhook(
+            build_history_webhook(
                 cluster_config,
                 f"agents-{index}",
-                _build_webhook_rules(RECORDED_CORE_RESOURCES, groups, ["DELETE"]),
+                build_webhook_rules(RECORDED_CORE_RESOURCES, groups, ["DELETE"]),
                 shard.match_except_controllers_cel,
                 negate(_IS_NAMESPACE_WITHOUT_RELEASE),
             )
         )
         entries.append(
-            _build_history_webhook(
+            build_history_webhook(
                 cluster_config,
                 f"writes-{index}",
-                _build_write_rules(groups),
+                build_write_rules(groups),
                 shard.match_except_controllers_cel,
             )
         )
@@ -257,16 +231,16 @@ def build_history_webhooks(
     entries = []
     no_agent = [negate(agent_shards[0].match_cel)] if len(agent_shards) == 1 else []
     if protects_from_people:
-        protected_selector = _build_label_selector(
+        protected_selector = build_label_selector(
             LABEL_PROTECTED,
             protection_levels.list_label_values_for_enforce_mode(PROTECTED_FROM_PEOPLE),
         )
         entries.append(
-            _build_history_webhook(
+            build_history_webhook(
                 cluster_config,
                 "people",
                 [
-                    *_build_webhook_rules(RECORDED_CORE_RESOURCES, groups, [*_WRITES, "DELETE"]),
+                    *build_webhook_rules(RECORDED_CORE_RESOURCES, groups, [*WRITES, "DELETE"]),
                     *scales,
                 ],
                 build_is_human_cel(),
@@ -282,11 +256,11 @@ def build_history_webhooks(
     waiting = _build_approved_deletion_webhooks(cluster_config, groups, approved_deletions, "")
     return [
         *(entry | {"clientConfig": build_client_config(cluster_config, path)} for entry in entries),
-        *(_make_wait_for_copy(cluster_config, entry) for entry in waiting),
+        *(make_wait_for_copy(cluster_config, entry) for entry in waiting),
     ]
 
 
-def _make_wait_for_copy(cluster_config: ClusterConfig, entry: Json) -> Json:
+def make_wait_for_copy(cluster_config: ClusterConfig, entry: Json) -> Json:
     """Return the webhook entry as one that fails closed, and has no secret in its path."""
     return entry | {
         "clientConfig": build_client_config(cluster_config, READY_PATH + OUTAGE_HINT_PATH),
@@ -320,7 +294,7 @@ def build_relabel_webhooks(
             conditions.append(join_with_and(is_requester, leaves))
     if not conditions:
         return []
-    entry = _build_history_webhook(
+    entry = build_history_webhook(
         cluster_config,
         "relabels",
         [ResourceRule("", ["namespaces"], ["UPDATE"]).render()],
@@ -331,118 +305,9 @@ def build_relabel_webhooks(
     return [entry]
 
 
-def build_outage_webhooks(
-    cluster_config: ClusterConfig,
-    agent_shards: Sequence[AgentShard],
-    api_groups: Collection[str],
-    snapshot: Snapshot,
-    *,
-    denies_all_writes: bool,
-    has_history: bool = True,
-) -> list[Json]:
-    """Build the entries that let some writes of agents pass only once PATH has answered them.
-
-    `outage` selects the deletions that need a copy, and updates that add an owner, with which
-    Kubernetes may delete the object. It also selects the parts of a Helm uninstallation. `releases`
-    selects those parts in all other namespaces, so that no write waits twice.
-
-    `denies_all_writes` is `history.failurePolicy=Fail`.
-    """
-    groups = sorted({*api_groups} - UNSEEN_GROUPS)
-    ours = {cluster_config.namespace, get_history_namespace(cluster_config.namespace)}
-
-    def build(name: str, rules: list[Json], where: NamespaceSet, *conditions: str) -> list[Json]:
-        names = where.names | ours if where.is_inverted else where.names - ours
-        operator = "NotIn" if where.is_inverted else "In"
-        entries = [
-            _build_history_webhook(
-                cluster_config,
-                f"{name}-{index}",
-                rules,
-                shard.match_except_controllers_cel,
-                *conditions,
-                namespaceSelector=_build_label_selector(_NAMESPACE_NAME_LABEL, names, operator),
-            )
-            for index, shard in enumerate(agent_shards)
-        ]
-        return [_make_wait_for_copy(cluster_config, entry) for entry in entries if names]
-
-    if denies_all_writes and has_history:
-        rules = [*_build_outage_rules(groups, ["DELETE"]), *_build_write_rules(groups)]
-        return build("outage", rules, NamespaceSet(frozenset(), is_inverted=True))
-    enforcing = [each for each in snapshot.environments.values() if each.mode is Mode.ENFORCE]
-    if not enforcing:
-        return []
-    copying = [each for each in enforcing if has_history and each.keep_deleted]
-    copied = _select_covered_namespaces(copying, snapshot)
-    copies_cluster_objects = snapshot.default_environment in copying
-    # Gardener does not hibernate a cluster in which creations or updates fail closed.
-    operations = ["DELETE"] if cluster_config.may_hibernate else [*_WRITES, "DELETE"]
-    is_transient = join_with_and("oldObject != null", join_with_or(_IS_TERMINATING, _IS_RECREATED))
-    is_lasting = negate(join_with_or(_IS_DRY_RUN, is_transient))
+def build_write_rules(api_groups: Sequence[str]) -> list[Json]:
     return [
-        *build(
-            "outage",
-            _build_outage_rules(groups, operations, with_cluster_scope=copies_cluster_objects),
-            copied,
-            is_lasting,
-            join_with_or(_build_needs_copy_cel(cluster_config), f"({_IS_PART_OF_UNINSTALLATION})"),
-        ),
-        *build(
-            "releases",
-            _build_outage_rules(groups, operations, with_cluster_scope=not copies_cluster_objects),
-            NamespaceSet(copied.names, not copied.is_inverted),
-            is_lasting,
-            _IS_PART_OF_UNINSTALLATION,
-            _build_is_home_in_cel(_select_covered_namespaces(enforcing, snapshot)),
-        ),
-    ]
-
-
-def _build_needs_copy_cel(cluster_config: ClusterConfig) -> str:
-    gains_owner = join_with_and(build_operation_in_cel("UPDATE"), GAINS_OWNER_BY_AGENT.cel)
-    destroys = join_with_or(build_operation_in_cel("DELETE"), gains_owner)
-    if not cluster_config.history_omits_secrets:
-        return destroys
-    is_other_kind = 'request.resource.group != "" || request.resource.resource != "secrets"'
-    return join_with_and(destroys, is_other_kind)
-
-
-def _build_is_home_in_cel(namespaces: NamespaceSet) -> str:
-    """CEL: the object's release is in one of the namespaces, or they are too many to list."""
-    is_listed = f"{_HOME_OF_RELEASE} in {quote_string_list(sorted(namespaces.names))}"
-    if len(is_listed) > MAX_EXPRESSION_LENGTH:
-        return TRUE
-    return negate(is_listed) if namespaces.is_inverted else is_listed
-
-
-def _select_covered_namespaces(
-    environments: Sequence[ProtectedEnvironment], snapshot: Snapshot
-) -> NamespaceSet:
-    index = EnvironmentIndex(environments)
-    names = frozenset(
-        name
-        for name, namespace in snapshot.namespaces.items()
-        if index.find_for_namespace(name, namespace.labels)
-    )
-    for environment in environments:
-        if environment.selector.is_empty:  # A new namespace then needs no update.
-            return NamespaceSet(frozenset(environment.exclude) - names, is_inverted=True)
-    return NamespaceSet(names)
-
-
-def _build_outage_rules(
-    api_groups: Sequence[str], operations: Sequence[str], *, with_cluster_scope: bool = True
-) -> list[Json]:
-    # An agent's deletion of a namespace needs the webhook anyway, for /validate.
-    core = [each for each in RECORDED_CORE_RESOURCES if each != "namespaces"]
-    scope = "*" if with_cluster_scope else "Namespaced"
-    return _build_webhook_rules(core, api_groups, operations, scope)
-
-
-def _build_write_rules(api_groups: Sequence[str]) -> list[Json]:
-    return [
-        *_build_webhook_rules(RECORDED_CORE_RESOURCES, api_groups, _WRITES),
+        *build_webhook_rules(RECORDED_CORE_RESOURCES, api_groups, WRITES),
         _SCALES.render(),
         *_build_custom_resource_scale_rules(api_groups),
         _POD_ACTIONS.render(),
@@ -474,7 +339,7 @@ def _build_approved_deletion_webhooks(
     ours = {cluster_config.namespace, get_history_namespace(cluster_config.namespace)}
     entries = []
     scope = "*" if "" in approved_deletions.owner_namespaces else "Namespaced"
-    deleted = _build_webhook_rules(RECORDED_CORE_RESOURCES, api_groups, ["DELETE"], scope)
+    deleted = build_webhook_rules(RECORDED_CORE_RESOURCES, api_groups, ["DELETE"], scope)
     namespaces = sorted(approved_deletions.namespaces - ours)
     uids = quote_string_list(sorted(approved_deletions.owners))
     owners = "oldObject.metadata.?ownerReferences.orValue([])"
@@ -486,27 +351,27 @@ def _build_approved_deletion_webhooks(
         )
     )
     if namespaces:
-        inside = _build_webhook_rules(RECORDED_CORE_RESOURCES, api_groups, ["DELETE"], "Namespaced")
+        inside = build_webhook_rules(RECORDED_CORE_RESOURCES, api_groups, ["DELETE"], "Namespaced")
         entries.append(
-            _build_history_webhook(
+            build_history_webhook(
                 cluster_config,
                 f"namespaces{suffix}",
                 inside,
                 lasting,
-                namespaceSelector=_build_label_selector(_NAMESPACE_NAME_LABEL, namespaces),
+                namespaceSelector=build_label_selector(NAMESPACE_NAME_LABEL, namespaces),
             )
         )
     if around := approved_deletions.owner_namespaces - ours:
         where = (
-            _build_label_selector(_NAMESPACE_NAME_LABEL, ours, "NotIn")
+            build_label_selector(NAMESPACE_NAME_LABEL, ours, "NotIn")
             if "" in around
-            else _build_label_selector(_NAMESPACE_NAME_LABEL, around)
+            else build_label_selector(NAMESPACE_NAME_LABEL, around)
         )
         owned = f"oldObject.metadata.uid in {uids} || {owners}.exists(owner, owner.uid in {uids})"
         if len(owned) > MAX_EXPRESSION_LENGTH:
             owned = TRUE
         entries.append(
-            _build_history_webhook(
+            build_history_webhook(
                 cluster_config,
                 f"dependents{suffix}",
                 deleted,
@@ -531,16 +396,16 @@ def build_always_webhook(
     out most of what would not be recorded anyway. `adapt_to_bursts` completes the entry.
     """
     core = [each for each in RECORDED_CORE_RESOURCES if each != "pods"]
-    rules = _build_webhook_rules(
+    rules = build_webhook_rules(
         core, sorted({*api_groups} - UNSEEN_GROUPS), ["DELETE"], "Namespaced"
     )
     operator = "NotIn" if namespaces.is_inverted else "In"
-    return _build_history_webhook(
+    return build_history_webhook(
         cluster_config,
         "always",
         [*rules, ResourceRule("", ["namespaces"], ["DELETE"]).render()],
-        negate(join_with_or(_IS_TERMINATING, _IS_RECREATED)),
-        namespaceSelector=_build_label_selector(_NAMESPACE_NAME_LABEL, namespaces.names, operator),
+        negate(join_with_or(IS_TERMINATING, IS_RECREATED)),
+        namespaceSelector=build_label_selector(NAMESPACE_NAME_LABEL, namespaces.names, operator),
         clientConfig=build_client_config(cluster_config, path),
         timeoutSeconds=1,
     )
@@ -608,20 +473,20 @@ def build_always_cluster_webhooks(
     is_our_crd = f"oldObject.spec.group == {quote_string(GROUP)}"
     client_config = build_client_config(cluster_config, path)
     return [
-        _build_history_webhook(
+        build_history_webhook(
             cluster_config,
             "always-cluster",
             rules,
             is_wanted,
-            negate(join_with_or(_IS_TERMINATING, is_local_api_service, is_from_our_chart)),
+            negate(join_with_or(IS_TERMINATING, is_local_api_service, is_from_our_chart)),
             clientConfig=client_config,
             timeoutSeconds=1,
         ),
-        _build_history_webhook(
+        build_history_webhook(
             cluster_config,
             "always-crds",
             [ResourceRule(CRDS.group, [CRDS.resource], ["DELETE"], "Cluster").render()],
-            negate(join_with_or(_IS_TERMINATING, is_our_crd)),
+            negate(join_with_or(IS_TERMINATING, is_our_crd)),
             clientConfig=client_config,
             timeoutSeconds=_DELETION_TIMEOUT,
         ),
@@ -638,13 +503,13 @@ def _build_kube_system_webhook(cluster_config: ClusterConfig, client_config: Jso
     home = (
         f'oldObject.metadata.?annotations["{RELEASE_NAMESPACE_ANNOTATION}"].orValue("kube-system")'
     )
-    return _build_history_webhook(
+    return build_history_webhook(
         cluster_config,
         "always-system",
         rules,
-        negate(join_with_or(_IS_TERMINATING, f'{home} == "kube-system"')),
-        namespaceSelector=_build_label_selector(_NAMESPACE_NAME_LABEL, ["kube-system"]),
-        objectSelector=_build_label_selector("app.kubernetes.io/managed-by", ["Helm"]),
+        negate(join_with_or(IS_TERMINATING, f'{home} == "kube-system"')),
+        namespaceSelector=build_label_selector(NAMESPACE_NAME_LABEL, ["kube-system"]),
+        objectSelector=build_label_selector("app.kubernetes.io/managed-by", ["Helm"]),
         clientConfig=client_config,
         timeoutSeconds=1,
     )
@@ -673,12 +538,12 @@ def build_retained_data_discard_webhook(cluster_config: ClusterConfig) -> Json:
     )
     rules, ours = (
         [ResourceRule("", ["configmaps"], ["UPDATE", "DELETE"]).render()],
-        _build_label_selector(
-            _NAMESPACE_NAME_LABEL,
+        build_label_selector(
+            NAMESPACE_NAME_LABEL,
             [cluster_config.namespace, get_history_namespace(cluster_config.namespace)],
         ),
     )
-    return _build_history_webhook(
+    return build_history_webhook(
         cluster_config,
         "discard",
         rules,
@@ -691,7 +556,7 @@ def build_retained_data_discard_webhook(cluster_config: ClusterConfig) -> Json:
     )
 
 
-def _build_webhook_rules(
+def build_webhook_rules(
     core_resources: Sequence[str],
     api_groups: Sequence[str],
     operations: Sequence[str],
@@ -703,11 +568,11 @@ def _build_webhook_rules(
     ]
 
 
-def _build_label_selector(label: str, values: Collection[str], operator: str = "In") -> Json:
+def build_label_selector(label: str, values: Collection[str], operator: str = "In") -> Json:
     return {"matchExpressions": [{"key": label, "operator": operator, "values": sorted(values)}]}
 
 
-def _build_history_webhook(
+def build_history_webhook(
     cluster_config: ClusterConfig,
     name: str,
     rules: Sequence[Json],

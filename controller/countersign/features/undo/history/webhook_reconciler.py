@@ -14,6 +14,7 @@ from countersign.decision.undo_window import may_own_lasting_objects
 from countersign.features.undo.history.always_scope import AlwaysScope, list_unrecorded_namespaces
 from countersign.features.undo.history.approved_deletions import ApprovedDeletionScope
 from countersign.features.undo.history.operator_scope import OperatorScope
+from countersign.features.undo.history.outage_webhooks import build_outage_webhooks
 from countersign.features.undo.history.webhook_configuration import (
     ALWAYS_PATH,
     OPERATORS_PATH,
@@ -25,7 +26,6 @@ from countersign.features.undo.history.webhook_configuration import (
     build_history_webhook_configuration,
     build_history_webhooks,
     build_operators_webhook,
-    build_outage_webhooks,
     build_relabel_webhooks,
     build_retained_data_discard_webhook,
 )

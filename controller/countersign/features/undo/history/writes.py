@@ -85,7 +85,7 @@ class RecordedWrites:
             return deny_without_copy(request, snapshot, NEW_OWNER)
         return _ALLOW
 
-    async def lacks_room(self, request: Request) -> bool:
+    async def exceeds_share(self, request: Request) -> bool:
         snapshot = self._dependencies.state.snapshot()
         who = snapshot.identify(request.user)
         agents = who.identities if isinstance(who, Agent) else ()
