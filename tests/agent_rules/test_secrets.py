@@ -9,6 +9,7 @@ import pytest
 from countersign.agent_rules.rule import RuleContext
 from countersign.agent_rules.table import UNRECORDED_SECRET_RULE
 from countersign.api.names import ANNOTATION_CREATED_BY
+from countersign.decision.identify import Agent
 from countersign.decision.request import Operation, Request, UserInfo
 from countersign.presentation.request_view import parse_change_request_view
 from countersign.presentation.severity import must_reviewer_type_target_name
@@ -120,17 +121,27 @@ def test_agent_cannot_pose_as_creator_of_an_existing_secret_or_add_an_owner_refe
     assert "ownerReferences" in said
 
 
-def test_hash_of_a_request_to_erase_a_secret_matches_the_known_test_vector():
+@pytest.mark.parametrize(
+    ("uid", "digest"),
+    [
+        ("u1", "17b198d8b5076af5b3300924b9437c12456670f973173049c89f6db3067061d1"),
+        ("", "112239c7bb7b08b7b025bda7177adf81187badda1131e5a44b817f0f9915a99f"),
+    ],
+    ids=["by UID", "by name, in a Helm uninstallation"],
+)
+def test_hash_of_a_request_to_erase_a_secret_matches_the_known_test_vector(uid, digest):
     """Never change this digest, because existing signatures cannot be migrated."""
     about = ("", "v1", "secrets", "", "payments", "key", UserInfo(KIRO))
-    request = Request("1", Operation.DELETE, *about, None, SECRET_WITH_DATA, dry_run=False)
+    secret = {**SECRET_WITH_DATA, "metadata": {**SECRET_WITH_DATA["metadata"], "uid": uid}}
+    request = Request("1", Operation.DELETE, *about, None, secret, dry_run=False)
+    agent = Agent(KIRO, ("kiro",), ("alice",), KIRO)
     access = UNRECORDED_SECRET_RULE.evaluate_request(
-        RuleContext(request, None, build_snapshot(DEFAULT), None)
+        RuleContext(request, agent, build_snapshot(DEFAULT), None)
     )
     assert (access.target.resource, access.target.uid, access.digests.new) == (
         "secrets/erase",
-        "u1",
-        "sha256:17b198d8b5076af5b3300924b9437c12456670f973173049c89f6db3067061d1",
+        uid,
+        f"sha256:{digest}",
     )
 
 

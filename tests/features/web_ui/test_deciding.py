@@ -9,7 +9,13 @@ from countersign.api.types import Change, Losses, Target
 from countersign.kube.api import ApiError
 from tests.browser.measuring import find_accessibility_violations
 from tests.browser.people import DESK, PHONE
-from tests.features.web_ui.site import STATUS, URL, sign_in
+from tests.features.web_ui._reviewing import (
+    MANUAL_TIMER_SCRIPT,
+    find_button,
+    finish_undo_window,
+    wait_for_status_text,
+)
+from tests.features.web_ui.site import URL, sign_in
 from tests.support.signing_desk import build_reviewed_status
 
 PRODUCTION = build_reviewed_status(
@@ -19,9 +25,6 @@ PRODUCTION = build_reviewed_status(
     protectedFromPeople=True,
     madeAt="2025-01-01T00:00:00Z",
 )
-# Lets the test decide when the five-second undo window ends.
-MANUAL_TIMER_SCRIPT = """const later = setTimeout;
-window.setTimeout = (call, time, ...rest) => time === 5000 ? (window.elapse = () => call(...rest)) : later(call, time, ...rest);"""
 
 
 @pytest.fixture
@@ -29,19 +32,6 @@ def page(site, person):
     page = sign_in(site, person(PHONE)).page
     page.add_init_script(MANUAL_TIMER_SCRIPT)
     return page
-
-
-def find_button(page, name):
-    return page.get_by_role("button", name=name, exact=True)
-
-
-def wait_for_status_text(page, words):
-    page.locator(STATUS).get_by_text(words).wait_for()
-
-
-def finish_undo_window(page):
-    find_button(page, "Undo").wait_for()
-    page.evaluate("elapse()")
 
 
 def is_visible_without_scrolling(page, words):

@@ -14,13 +14,13 @@ from countersign.kube.times import render_time
 from tests.browser.measuring import find_accessibility_violations
 from tests.browser.people import DESK, HOST, PHONE
 from tests.controlplane import waiting
-from tests.features.web_ui.site import STATUS, URL, sign_in
-from tests.features.web_ui.test_deciding import (
+from tests.features.web_ui._reviewing import (
     MANUAL_TIMER_SCRIPT,
     find_button,
     finish_undo_window,
     wait_for_status_text,
 )
+from tests.features.web_ui.site import STATUS, URL, sign_in
 from tests.support.authenticator import SoftwareAuthenticator
 from tests.support.signing_desk import build_reviewed_status
 
