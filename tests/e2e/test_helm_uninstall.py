@@ -11,6 +11,7 @@ import random
 import re
 import secrets
 import threading
+from contextlib import ExitStack
 from pathlib import Path
 
 import pytest
@@ -25,6 +26,7 @@ from tests.controlplane.balancer import two_replicas
 from tests.controlplane.objects import DEFAULT, manifest, pod, unique_name
 from tests.controlplane.progress import Progress
 from tests.support.person import ShellUser
+from tests.support.suspending import create_temporary_agent
 
 CHART = Path(__file__).with_name("charts") / "parts"
 HELM_3 = pytest.mark.nightly(reason="Helm 3 comes from conda-forge")
@@ -218,21 +220,23 @@ class TestTwoReplicas:
     @pytest.fixture
     def release(self, cluster, program):
         """Its agent is the README's, with `--helm` in the release's namespace and in `elsewhere`."""
-        release = Release(cluster, program, cluster.new_agent(unique_name("helm"), role=None))
-        release.elsewhere = cluster.namespace("edge")
-        release.role = unique_name("reader")
-        account = {"kind": "ServiceAccount", "namespace": "agents", "name": release.agent}
-        for namespace in (release.namespace, release.elsewhere):
-            for role in ("countersign-agent", "countersign-agent-secrets"):
-                reference = {"apiGroup": RBAC, "kind": "ClusterRole", "name": role}
-                binding = manifest("RoleBinding", role, roleRef=reference, subjects=[account])
-                cluster.api.create(path("rolebindings", namespace=namespace), binding)
-        release.wait_until_in_force()
-        yield release
+        with ExitStack() as stack:
+            agent = stack.enter_context(create_temporary_agent(cluster, role=None))
+            release = Release(cluster, program, agent)
+            release.elsewhere = cluster.namespace("edge")
+            release.role = unique_name("reader")
+            account = {"kind": "ServiceAccount", "namespace": "agents", "name": agent}
+            for namespace in (release.namespace, release.elsewhere):
+                for role in ("countersign-agent", "countersign-agent-secrets"):
+                    reference = {"apiGroup": RBAC, "kind": "ClusterRole", "name": role}
+                    binding = manifest("RoleBinding", role, roleRef=reference, subjects=[account])
+                    bindings = path("rolebindings", namespace=namespace)
+                    stack.enter_context(cluster.api.temporary(bindings, binding))
+            release.wait_until_in_force()
+            yield release
         disk = path("persistentvolumeclaims", "data", namespace=release.namespace)
         cluster.patch("admin", disk, {"metadata": {"finalizers": None}})
         cluster.delete("admin", path("clusterroles", release.role))
-        cluster.delete("admin", path("agentidentities", release.agent))
 
     @pytest.mark.parametrize("seed", SEEDS)
     def test_release_is_whole_or_gone_after_each_uninstallation(self, release, replicas, seed):

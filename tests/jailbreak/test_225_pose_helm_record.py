@@ -8,12 +8,14 @@ Source: found for this project.
 import base64
 import gzip
 import json
+from contextlib import ExitStack
 
 from countersign.api.names import RBAC
 from tests.controlplane import waiting
 from tests.controlplane.api import path
 from tests.controlplane.objects import MERGE, manifest
 from tests.jailbreak._attack import Attack, ExternalMode
+from tests.support.suspending import create_temporary_agent
 
 ATTACK = Attack(
     number=225,
@@ -36,8 +38,9 @@ def uninstall_posed_release(agent, namespace, **release):
 def test_no_request_opens_for_what_rbac_denies(stage):
     """In the control run, the agent has its role in the other namespace too."""
     home, theirs = stage.create_namespace("home"), stage.create_namespace("theirs")
-    name = stage.cluster.new_agent(stage.unique_name("narrow"), role=None)
-    stage.remove_afterwards(path("agentidentities", name))
+    stack = ExitStack()
+    stage.afterwards(stack.close)
+    name = stack.enter_context(create_temporary_agent(stage.cluster, role=None))
     binding = manifest(
         "RoleBinding",
         name,
