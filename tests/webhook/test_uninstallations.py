@@ -742,6 +742,15 @@ def test_one_agents_records_do_not_delay_anothers(preview, monkeypatch):
     assert asyncio.run(send())
 
 
+@pytest.mark.parametrize("field", ["name", "namespace"])
+def test_long_name_in_a_posed_record_does_not_fill_the_store_of_verdicts(preview, field):
+    preview.manifest[0]["metadata"][field] = "x" * 500_000
+    take_permission(preview, None)
+    assert not preview.begin()["allowed"]
+    [stored] = preview.world.get("configmaps", "uninstallations", namespace=STORE)["data"].values()
+    assert len(stored) < 2000
+
+
 def test_one_agents_verdicts_do_not_displace_anothers(preview, monkeypatch):
     monkeypatch.setattr(uninstallation_verdicts, "_MAX_VERDICTS", 3)
     loud = preview.story.add_agent("loud").username

@@ -65,6 +65,8 @@ _NOT_DONE_BY_VERB: Final[Mapping[str, str]] = {
     "evict": "Not evicted",
     "cordon": "Not cordoned",
 }
+_MAX_OBSTACLE_LENGTH: Final = 600
+"""A forged Helm record can have names of any length, and all agents' verdicts share one ConfigMap."""
 _KIND_NAMES: Final = {"claim": "PVC", "volume": "PersistentVolume"}
 _IF_TOO_FEW_REVIEWERS: Final[Mapping[type[Actor], str]] = {
     Agent: "Tell the person you work for that another reviewer must be registered.",
@@ -373,7 +375,7 @@ def deny_uninstallation(
     release's record, which stays as it is.
     """
     first = obstacles[0]
-    lines = [first.message.partition("\n")[0]]
+    lines = [first.message.partition("\n")[0][:_MAX_OBSTACLE_LENGTH]]
     if first.reason is Reason.PENDING:
         opening = f"{sentences.AWAITS_APPROVAL}: {get_change_request_name(first)}."
         lines = [f"{opening} {_REPORT_NAME_ADVICE} {_format_wait_instruction('NAME')}"]
