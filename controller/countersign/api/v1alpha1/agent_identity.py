@@ -38,26 +38,18 @@ class SubjectModel(Closed):
     All of its fields must match.
     """
 
-    kind: Annotated[SubjectKind, Field(description="The kind of subject, as in a RoleBinding.")]
-    name: Annotated[
-        _Glob,
-        Field(
-            description="ServiceAccount: its name, or * for all ServiceAccounts of the namespace. "
-            "User: the username, in which * and ? are wildcards; for an agent, case is ignored. Group: its exact name."
-        ),
-    ]
-    namespace: Annotated[
-        NamespaceName | None,
-        Field(description="The ServiceAccount's namespace; only for ServiceAccounts."),
-    ] = None
+    kind: SubjectKind
+    """The kind of subject, as in a RoleBinding."""
+    name: _Glob
+    """ServiceAccount: its name, or * for all ServiceAccounts of the namespace. User: the username,
+    in which * and ? are wildcards; for an agent, case is ignored. Group: its exact name."""
+    namespace: NamespaceName | None = None
+    """The ServiceAccount's namespace; only for ServiceAccounts."""
     groups: Annotated[
         tuple[Annotated[str, Field(min_length=1, max_length=256)], ...],
-        Field(
-            max_length=16,
-            description="The subject matches only a requester who is also in all of these groups.",
-            json_schema_extra=SET,
-        ),
+        Field(max_length=16, json_schema_extra=SET),
     ] = ()
+    """The subject matches only a requester who is also in all of these groups."""
     extra: Annotated[
         dict[
             str,
@@ -65,12 +57,10 @@ class SubjectModel(Closed):
                 tuple[_Glob, ...], Field(min_length=1, max_length=16, json_schema_extra=ATOMIC)
             ],
         ],
-        Field(
-            default_factory=dict,
-            max_length=16,
-            description="The subject matches only if, for each key, a value in the requester's userInfo.extra matches one of these globs.",
-        ),
+        Field(default_factory=dict, max_length=16),
     ]
+    """The subject matches only if, for each key, a value in the requester's userInfo.extra matches
+    one of these globs."""
 
     def to_subject(self) -> Subject:
         return Subject(self.kind, self.name, self.namespace or "", self.groups, self.extra)
@@ -97,37 +87,21 @@ SubjectItem = Annotated[SubjectModel, Field(json_schema_extra=SUBJECT_RULES)]
 class AgentIdentitySpec(Closed):
     """Which requesters are this agent, and which people run it."""
 
-    sponsors: Annotated[
-        tuple[Username, ...],
-        Field(
-            max_length=64,
-            description="The people who run the agent: names of Reviewers, or usernames. They cannot approve its change requests.",
-            json_schema_extra=SET,
-        ),
-    ] = ()
-    sponsor_from: Annotated[
-        Literal["Username"] | None,
-        Field(
-            description="Set to Username if the agent authenticates with the username of the person who runs it. That person is then its sponsor."
-        ),
-    ] = None
+    sponsors: Annotated[tuple[Username, ...], Field(max_length=64, json_schema_extra=SET)] = ()
+    """The people who run the agent: names of Reviewers, or usernames. They cannot approve its
+    change requests."""
+    sponsor_from: Literal["Username"] | None = None
+    """Set to Username if the agent authenticates with the username of the person who runs it. That
+    person is then its sponsor."""
     # No CRD default: it would alter stored AgentIdentities, and so invalidate approvals of changes
     # to them.
-    shared: Annotated[
-        StrictBool | None,
-        Field(
-            description="Set to true if people other than its sponsors can prompt the agent. Its requests then need one extra approval, and it needs approval even to delete a workload or PVC that it created."
-        ),
-    ] = None
+    shared: StrictBool | None = None
+    """Set to true if people other than its sponsors can prompt the agent. Its requests then need
+    one extra approval, and it needs approval even to delete a workload or PVC that it created."""
     subjects: Annotated[
-        tuple[SubjectItem, ...],
-        Field(
-            min_length=1,
-            max_length=256,
-            description="The agent's identities. A request that matches any of them comes from this agent.",
-            json_schema_extra=ATOMIC,
-        ),
+        tuple[SubjectItem, ...], Field(min_length=1, max_length=256, json_schema_extra=ATOMIC)
     ]
+    """The agent's identities. A request that matches any of them comes from this agent."""
 
 
 class SuspensionModel(Closed):
@@ -142,48 +116,32 @@ class SuspensionModel(Closed):
             description=f"A random ID. The agent is resumed once the annotation {ANNOTATION_RESUMED} has this value.",
         ),
     ]
-    by: Annotated[
-        Username, Field(description="Who suspended the agent. The API server checks the name.")
-    ]
-    since: Annotated[
-        Time,
-        Field(description="When the agent was suspended, by the clock of the person who did it."),
-    ]
-    reason: Annotated[
-        str,
-        Field(
-            max_length=MAX_REASON,
-            description="Why the agent was suspended. The agent sees this in each denial.",
-        ),
-    ] = ""
+    by: Username
+    """Who suspended the agent. The API server checks the name."""
+    since: Time
+    """When the agent was suspended, by the clock of the person who did it."""
+    reason: Annotated[str, Field(max_length=MAX_REASON)] = ""
+    """Why the agent was suspended. The agent sees this in each denial."""
 
 
 class BypassModel(Closed):
     """One way in which the agent's permissions bypass Countersign."""
 
-    name: Annotated[
-        str, Field(max_length=63, description="The kind of bypass, such as CanImpersonate.")
-    ]
-    description: Annotated[
-        str,
-        Field(max_length=1024, description="What the agent may do, and which bindings grant it."),
-    ] = ""
-    remedy: Annotated[str, Field(max_length=1024, description="How to close the bypass.")] = ""
-    cluster_wide: Annotated[
-        bool, Field(description="Whether the agent has the permissions in the whole cluster.")
-    ] = False
+    name: Annotated[str, Field(max_length=63)]
+    """The kind of bypass, such as CanImpersonate."""
+    description: Annotated[str, Field(max_length=1024)] = ""
+    """What the agent may do, and which bindings grant it."""
+    remedy: Annotated[str, Field(max_length=1024)] = ""
+    """How to close the bypass."""
+    cluster_wide: bool = False
+    """Whether the agent has the permissions in the whole cluster."""
     namespaces: Annotated[
         tuple[Annotated[str, Field(max_length=63)], ...],
-        Field(
-            max_length=32,
-            description="The namespaces in which RoleBindings grant the permissions.",
-            json_schema_extra=ATOMIC,
-        ),
+        Field(max_length=32, json_schema_extra=ATOMIC),
     ] = ()
-    granted_by_rbac: Annotated[
-        bool | None,
-        Field(description="False if another authorizer, such as a cloud's own, grants them."),
-    ] = None
+    """The namespaces in which RoleBindings grant the permissions."""
+    granted_by_rbac: bool | None = None
+    """False if another authorizer, such as a cloud's own, grants them."""
 
 
 class AgentIdentityStatus(Status):
@@ -191,31 +149,18 @@ class AgentIdentityStatus(Status):
 
     bypasses: Annotated[
         tuple[Annotated[str, Field(min_length=1, max_length=1024)], ...],
-        Field(
-            max_length=16,
-            description="One sentence for each way in which the agent's permissions bypass Countersign, the most severe first. Programs should read bypassDetails.",
-            json_schema_extra=ATOMIC,
-        ),
+        Field(max_length=16, json_schema_extra=ATOMIC),
     ] = ()
+    """One sentence for each way in which the agent's permissions bypass Countersign, the most
+    severe first. Programs should read bypassDetails."""
     bypass_details: Annotated[
-        tuple[BypassModel, ...],
-        Field(
-            max_length=16,
-            description="The ways in which the agent's permissions bypass Countersign, the most severe first.",
-            json_schema_extra=ATOMIC,
-        ),
+        tuple[BypassModel, ...], Field(max_length=16, json_schema_extra=ATOMIC)
     ] = ()
-    enforced_suspension: Annotated[
-        str,
-        Field(
-            max_length=32,
-            description="The ID of the suspension, once the operator has verified that the API server enforces it.",
-        ),
-    ] = ""
-    suspension: Annotated[
-        SuspensionModel | None,
-        Field(description="Set while the agent is suspended: the API server denies its writes."),
-    ] = None
+    """The ways in which the agent's permissions bypass Countersign, the most severe first."""
+    enforced_suspension: Annotated[str, Field(max_length=32)] = ""
+    """The ID of the suspension, once the operator has verified that the API server enforces it."""
+    suspension: SuspensionModel | None = None
+    """Set while the agent is suspended: the API server denies its writes."""
 
 
 AGENT_IDENTITY = Kind(

@@ -29,23 +29,16 @@ _LONGEST_LINE: Final = 64 + 2 + 253
 class ApprovalSpec(Closed):
     """A verdict and its signature. Immutable: to withdraw an approval, reject the request."""
 
-    change_request: Annotated[ObjectName, Field(description="The name of the ChangeRequest.")]
-    reviewer: Annotated[
-        ObjectName, Field(description="The name of the Reviewer who approves, rejects or confirms.")
-    ]
-    decision: Annotated[
-        ReviewerVerdict,
-        Field(
-            description="Approve or Reject; one rejection ends the change request. Confirm approves your own request with a confirming key, if the environment sets peopleConfirm."
-        ),
-    ]
-    comment: Annotated[
-        str,
-        Field(
-            max_length=1000,
-            description="The reviewer's reason. The signature does not cover it. If the Approval counts, the requester and other reviewers see it in the status of the ChangeRequest.",
-        ),
-    ] = ""
+    change_request: ObjectName
+    """The name of the ChangeRequest."""
+    reviewer: ObjectName
+    """The name of the Reviewer who approves, rejects or confirms."""
+    decision: ReviewerVerdict
+    """Approve or Reject; one rejection ends the change request. Confirm approves your own request
+    with a confirming key, if the environment sets peopleConfirm."""
+    comment: Annotated[str, Field(max_length=1000)] = ""
+    """The reviewer's reason. The signature does not cover it. If the Approval counts, the requester
+    and other reviewers see it in the status of the ChangeRequest."""
     signature: Annotated[
         str,
         Field(

@@ -3,6 +3,10 @@
 The CRDs are generated from the models (api/crds.py), so the API server and Countersign check the
 same types, lengths and patterns. Only the API server evaluates the rules that are written in CEL.
 
+A field's docstring is its description in the CRD. A description that contains a constant stands in
+`Field` instead. pydantic reads docstrings from the source files, so the operator, which applies the
+CRDs, needs these files. Parsing does not, and works in the plugin's executable, which lacks them.
+
 Strings and lists have a maximum length, which the API server needs to bound the cost of CEL rules.
 """
 
@@ -160,28 +164,26 @@ Count = Annotated[StrictInt, Field(ge=0, le=2_147_483_647)]
 class Closed(BaseModel):
     """A part of one of our custom resources. It is immutable, and rejects unknown fields."""
 
-    model_config = ConfigDict(frozen=True, extra="forbid", alias_generator=to_camel)
+    model_config = ConfigDict(
+        frozen=True, extra="forbid", alias_generator=to_camel, use_attribute_docstrings=True
+    )
 
 
 class ConditionModel(Closed):
     """One aspect of the object's state (metav1.Condition)."""
 
-    type: Annotated[
-        str, Field(min_length=1, max_length=316, description="CamelCase name of the condition.")
-    ]
-    status: Annotated[
-        Literal["True", "False", "Unknown"], Field(description="True, False or Unknown.")
-    ]
-    observed_generation: Annotated[
-        StrictInt | None,
-        Field(ge=0, description="The metadata.generation that this condition describes."),
-    ] = None
-    last_transition_time: Annotated[Time, Field(description="When the status last changed.")]
-    reason: Annotated[
-        str,
-        Field(min_length=1, max_length=1024, description="The reason in CamelCase, for programs."),
-    ]
-    message: Annotated[str, Field(max_length=4096, description="A human-readable explanation.")]
+    type: Annotated[str, Field(min_length=1, max_length=316)]
+    """CamelCase name of the condition."""
+    status: Literal["True", "False", "Unknown"]
+    """True, False or Unknown."""
+    observed_generation: Annotated[StrictInt | None, Field(ge=0)] = None
+    """The metadata.generation that this condition describes."""
+    last_transition_time: Time
+    """When the status last changed."""
+    reason: Annotated[str, Field(min_length=1, max_length=1024)]
+    """The reason in CamelCase, for programs."""
+    message: Annotated[str, Field(max_length=4096)]
+    """A human-readable explanation."""
 
 
 class Status(Closed):
@@ -189,16 +191,11 @@ class Status(Closed):
 
     conditions: Annotated[
         tuple[ConditionModel, ...],
-        Field(
-            max_length=32,
-            description="Conditions by type.",
-            json_schema_extra=declare_list_type_map("type"),
-        ),
+        Field(max_length=32, json_schema_extra=declare_list_type_map("type")),
     ] = ()
-    observed_generation: Annotated[
-        StrictInt | None,
-        Field(ge=0, description="The metadata.generation that this status describes."),
-    ] = None
+    """Conditions by type."""
+    observed_generation: Annotated[StrictInt | None, Field(ge=0)] = None
+    """The metadata.generation that this status describes."""
 
 
 class _Metadata(BaseModel):

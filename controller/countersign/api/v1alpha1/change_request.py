@@ -56,75 +56,43 @@ _Username = Annotated[str, Field(min_length=1, max_length=1024)]
 class ClusterModel(Closed):
     """The cluster that this is about."""
 
-    name: Annotated[
-        str,
-        Field(
-            min_length=1,
-            max_length=253,
-            description="The cluster's display name (the chart's value clusterName).",
-        ),
-    ]
-    uid: Annotated[
-        str,
-        Field(
-            min_length=1,
-            max_length=128,
-            description="The UID of its namespace kube-system, which identifies the cluster.",
-        ),
-    ]
+    name: Annotated[str, Field(min_length=1, max_length=253)]
+    """The cluster's display name (the chart's value clusterName)."""
+    uid: Annotated[str, Field(min_length=1, max_length=128)]
+    """The UID of its namespace kube-system, which identifies the cluster."""
 
 
 class TargetModel(Closed):
     """The one object that would be changed."""
 
-    group: Annotated[
-        str,
-        Field(
-            max_length=253, pattern=API_GROUP, description='Its API group; "" is the core group.'
-        ),
-    ]
-    version: Annotated[
-        str, Field(min_length=1, max_length=63, description="The API version of the request.")
-    ]
-    resource: Annotated[
-        str, Field(min_length=1, max_length=128, description="Its resource, in the plural.")
-    ]
-    namespace: Annotated[
-        str,
-        Field(max_length=63, description="Its namespace; omitted for a cluster-scoped object."),
-    ] = ""
-    name: Annotated[str, Field(min_length=1, max_length=512, description="Its name.")]
-    uid: Annotated[
-        _Uid,
-        Field(
-            description="Its UID: an object created later under the same name is not covered. Omitted if the object does not exist yet."
-        ),
-    ] = ""
+    group: Annotated[str, Field(max_length=253, pattern=API_GROUP)]
+    """Its API group; "" is the core group."""
+    version: Annotated[str, Field(min_length=1, max_length=63)]
+    """The API version of the request."""
+    resource: Annotated[str, Field(min_length=1, max_length=128)]
+    """Its resource, in the plural."""
+    namespace: Annotated[str, Field(max_length=63)] = ""
+    """Its namespace; omitted for a cluster-scoped object."""
+    name: Annotated[str, Field(min_length=1, max_length=512)]
+    """Its name."""
+    uid: _Uid = ""
+    """Its UID: an object created later under the same name is not covered. Omitted if the object
+    does not exist yet."""
 
 
 class ChangeModel(Closed):
     """What would change."""
 
-    old: Annotated[
-        _Digest,
-        Field(
-            description="Digest of what the object must contain before the change (UPDATE, DELETE)."
-        ),
-    ] = ""
-    new: Annotated[
-        _Digest,
-        Field(
-            description="Digest of what is written or of the access that is requested (UPDATE, CREATE), or of the labels and annotations that make a tool delete it (DELETE)."
-        ),
-    ] = ""
+    old: _Digest = ""
+    """Digest of what the object must contain before the change (UPDATE, DELETE)."""
+    new: _Digest = ""
+    """Digest of what is written or of the access that is requested (UPDATE, CREATE), or of the
+    labels and annotations that make a tool delete it (DELETE)."""
     lines: Annotated[
         tuple[Annotated[str, Field(max_length=512)], ...],
-        Field(
-            max_length=128,
-            description="The change in human-readable form, one difference per line.",
-            json_schema_extra=ATOMIC,
-        ),
+        Field(max_length=128, json_schema_extra=ATOMIC),
     ] = ()
+    """The change in human-readable form, one difference per line."""
 
 
 class LossesModel(Closed):
@@ -133,165 +101,105 @@ class LossesModel(Closed):
     An omitted field is unknown, or does not apply. The webhook counts again before it allows the change.
     """
 
-    volumes: Annotated[
-        Count | None,
-        Field(description="The number of PersistentVolumeClaims that would be deleted."),
-    ] = None
-    load_balancers: Annotated[
-        Count | None,
-        Field(description="The number of LoadBalancer Services that would lose their address."),
-    ] = None
+    volumes: Count | None = None
+    """The number of PersistentVolumeClaims that would be deleted."""
+    load_balancers: Count | None = None
+    """The number of LoadBalancer Services that would lose their address."""
 
 
 class RequesterModel(Closed):
     """Who requested the change, and who sponsors that requester."""
 
-    username: Annotated[
-        _Username, Field(description="The requester's name as the API server authenticated it.")
-    ]
-    key: Annotated[
-        str,
-        Field(
-            min_length=1,
-            max_length=16_384,
-            description="Identifies the requester. An approval is valid only for a requester with this key.",
-        ),
-    ]
-    agents: Annotated[
-        tuple[_Name, ...],
-        Field(
-            max_length=64, description="The AgentIdentities that matched.", json_schema_extra=ATOMIC
-        ),
-    ] = ()
-    sponsors: Annotated[
-        tuple[_Username, ...],
-        Field(
-            max_length=256,
-            description="The people who run these agents; they cannot approve this request.",
-            json_schema_extra=ATOMIC,
-        ),
-    ] = ()
+    username: _Username
+    """The requester's name as the API server authenticated it."""
+    key: Annotated[str, Field(min_length=1, max_length=16_384)]
+    """Identifies the requester. An approval is valid only for a requester with this key."""
+    agents: Annotated[tuple[_Name, ...], Field(max_length=64, json_schema_extra=ATOMIC)] = ()
+    """The AgentIdentities that matched."""
+    sponsors: Annotated[tuple[_Username, ...], Field(max_length=256, json_schema_extra=ATOMIC)] = ()
+    """The people who run these agents; they cannot approve this request."""
 
 
 class ChangeRequestSpec(Closed):
     """The change that was denied. It is immutable, because approvals cover it."""
 
     cluster: ClusterModel
-    operation: Annotated[
-        Literal["CREATE", "UPDATE", "DELETE"], Field(description="The requested operation.")
-    ]
+    operation: Literal["CREATE", "UPDATE", "DELETE"]
+    """The requested operation."""
     target: TargetModel
     change: ChangeModel = ChangeModel()
     losses: LossesModel = LossesModel()
     requester: RequesterModel
-    environments: Annotated[
-        tuple[_Name, ...],
-        Field(
-            max_length=256,
-            description="The ProtectedEnvironments that require approval for this change.",
-            json_schema_extra=ATOMIC,
-        ),
-    ] = ()
-    required: Annotated[
-        StrictInt, Field(ge=1, le=21, description="How many reviewers must approve.")
-    ]
-    round: Annotated[
-        StrictInt,
-        Field(
-            ge=1,
-            le=2_147_483_647,
-            description="1 for the first request for this change, 2 for the next, and so on.",
-        ),
-    ]
-    expires_at: Annotated[
-        Time, Field(description="When the request expires, even if it has been approved.")
-    ]
-    statement: Annotated[
-        str,
-        Field(
-            min_length=1,
-            max_length=131_072,
-            description="The text that a reviewer signs, made from the fields above; signatures are verified over the fields.",
-        ),
-    ]
+    environments: Annotated[tuple[_Name, ...], Field(max_length=256, json_schema_extra=ATOMIC)] = ()
+    """The ProtectedEnvironments that require approval for this change."""
+    required: Annotated[StrictInt, Field(ge=1, le=21)]
+    """How many reviewers must approve."""
+    round: Annotated[StrictInt, Field(ge=1, le=2_147_483_647)]
+    """1 for the first request for this change, 2 for the next, and so on."""
+    expires_at: Time
+    """When the request expires, even if it has been approved."""
+    statement: Annotated[str, Field(min_length=1, max_length=131_072)]
+    """The text that a reviewer signs, made from the fields above; signatures are verified over the
+    fields."""
 
 
 class SignatureModel(Closed):
     """One reviewer's approval that counts."""
 
-    reviewer: Annotated[_Name, Field(description="The Reviewer.")]
-    key: Annotated[str, Field(max_length=63, description="The name of the key.")] = ""
-    at: Annotated[Time | None, Field(description="When the Approval was created.")] = None
-    comment: Annotated[
-        str,
-        Field(
-            max_length=1000,
-            description="The Approval's comment, if it has one. The signature does not cover it.",
-        ),
-    ] = ""
+    reviewer: _Name
+    """The Reviewer."""
+    key: Annotated[str, Field(max_length=63)] = ""
+    """The name of the key."""
+    at: Time | None = None
+    """When the Approval was created."""
+    comment: Annotated[str, Field(max_length=1000)] = ""
+    """The Approval's comment, if it has one. The signature does not cover it."""
 
 
 class LabelChangeModel(Closed):
     """A label that an agent has changed, according to the history."""
 
-    agent: Annotated[_Name, Field(description="The AgentIdentity that made the update.")]
-    at: Annotated[Time, Field(description="When the update was recorded.")]
-    on_namespace: Annotated[
-        bool, Field(description="Whether the label is on the target's namespace.")
-    ] = False
-    key: Annotated[
-        str,
-        Field(
-            max_length=317,
-            description="The label's key. Empty if the operator could not read what the update changed.",
-        ),
-    ] = ""
-    old: Annotated[
-        _LabelValue | None, Field(description="The previous value. Absent if the label was added.")
-    ] = None
-    new: Annotated[
-        _LabelValue | None, Field(description="The current value. Absent if the label was removed.")
-    ] = None
+    agent: _Name
+    """The AgentIdentity that made the update."""
+    at: Time
+    """When the update was recorded."""
+    on_namespace: bool = False
+    """Whether the label is on the target's namespace."""
+    key: Annotated[str, Field(max_length=317)] = ""
+    """The label's key. Empty if the operator could not read what the update changed."""
+    old: _LabelValue | None = None
+    """The previous value. Absent if the label was added."""
+    new: _LabelValue | None = None
+    """The current value. Absent if the label was removed."""
 
 
 class QuorumModel(Closed):
     """Progress towards the required number of approvals."""
 
-    approved: Annotated[Count, Field(description="How many approvals count now.")]
-    required: Annotated[Count, Field(description="How many approvals are required now.")]
-    shared_agent: Annotated[
-        bool | None,
-        Field(description="True if one of them is required because the agent is shared."),
-    ] = None
-    extra_approval: Annotated[
-        str | None,
-        Field(
-            max_length=63,
-            description="Machine, UnknownUsername or SharedAgent if one of them is required because of who the requester is. Otherwise empty.",
-        ),
-    ] = None
-    too_few_reviewers: Annotated[
-        bool | None,
-        Field(description="True if the approvals of all eligible reviewers would not be enough."),
-    ] = None
+    approved: Count
+    """How many approvals count now."""
+    required: Count
+    """How many approvals are required now."""
+    shared_agent: bool | None = None
+    """True if one of them is required because the agent is shared."""
+    extra_approval: Annotated[str | None, Field(max_length=63)] = None
+    """Machine, UnknownUsername or SharedAgent if one of them is required because of who the
+    requester is. Otherwise empty."""
+    too_few_reviewers: bool | None = None
+    """True if the approvals of all eligible reviewers would not be enough."""
 
 
 class ShortfallModel(Closed):
     """The approvals that one environment still lacks."""
 
-    environment: Annotated[_Name, Field(description="The ProtectedEnvironment.")]
-    missing: Annotated[Count, Field(description="How many more approvals it needs.")]
-    teams: Annotated[
-        tuple[Team, ...],
-        Field(
-            max_length=64,
-            description="The teams whose approvals count for it. Empty if all Reviewers' do.",
-            json_schema_extra=ATOMIC,
-        ),
-    ] = ()
-    hardware_keys_only: Annotated[
-        bool, Field(description="Whether only approvals with a hardware key count for it.")
-    ] = False
+    environment: _Name
+    """The ProtectedEnvironment."""
+    missing: Count
+    """How many more approvals it needs."""
+    teams: Annotated[tuple[Team, ...], Field(max_length=64, json_schema_extra=ATOMIC)] = ()
+    """The teams whose approvals count for it. Empty if all Reviewers' do."""
+    hardware_keys_only: bool = False
+    """Whether only approvals with a hardware key count for it."""
 
 
 class ReviewModel(Closed):
@@ -300,76 +208,41 @@ class ReviewModel(Closed):
     The operator reads it once, when the request is new. Approvals do not cover it.
     """
 
-    at: Annotated[Time | None, Field(description="When the operator read it.")] = None
-    protected_from_people: Annotated[
-        bool,
-        Field(
-            description="Whether one of the request's environments also requires approval for people's changes."
-        ),
-    ] = False
-    use: Annotated[
-        UsageState,
-        Field(description="The most significant way in which the target of a deletion is in use."),
-    ] = UsageState.UNKNOWN
-    in_use: Annotated[
-        str,
-        Field(max_length=1024, description="What uses the target: pods, Services, hosts, mounts."),
-    ] = ""
-    made_at: Annotated[Time | None, Field(description="When the target was created.")] = None
-    made_by: Annotated[
-        str, Field(max_length=1024, description="Who created it, if that was recorded.")
-    ] = ""
-    secrets: Annotated[
-        tuple[_Name, ...],
-        Field(
-            max_length=8,
-            description="Some Secrets that the workloads of a namespace name.",
-            json_schema_extra=ATOMIC,
-        ),
-    ] = ()
-    modified_by: Annotated[
-        str,
-        Field(max_length=63, description="The agent that last wrote the target, if one has."),
-    ] = ""
-    labels: Annotated[
-        dict[str, _LabelValue],
-        Field(
-            default_factory=dict,
-            max_length=16,
-            description="Up to 16 labels of the target, preferring those that look like production. Absent if they could not be read.",
-        ),
-    ]
-    namespace_labels: Annotated[
-        dict[str, _LabelValue],
-        Field(
-            default_factory=dict,
-            max_length=16,
-            description="Up to 16 labels of the namespace that contains the target.",
-        ),
-    ]
+    at: Time | None = None
+    """When the operator read it."""
+    protected_from_people: bool = False
+    """Whether one of the request's environments also requires approval for people's changes."""
+    use: UsageState = UsageState.UNKNOWN
+    """The most significant way in which the target of a deletion is in use."""
+    in_use: Annotated[str, Field(max_length=1024)] = ""
+    """What uses the target: pods, Services, hosts, mounts."""
+    made_at: Time | None = None
+    """When the target was created."""
+    made_by: Annotated[str, Field(max_length=1024)] = ""
+    """Who created it, if that was recorded."""
+    secrets: Annotated[tuple[_Name, ...], Field(max_length=8, json_schema_extra=ATOMIC)] = ()
+    """Some Secrets that the workloads of a namespace name."""
+    modified_by: Annotated[str, Field(max_length=63)] = ""
+    """The agent that last wrote the target, if one has."""
+    labels: Annotated[dict[str, _LabelValue], Field(default_factory=dict, max_length=16)]
+    """Up to 16 labels of the target, preferring those that look like production. Absent if they
+    could not be read."""
+    namespace_labels: Annotated[dict[str, _LabelValue], Field(default_factory=dict, max_length=16)]
+    """Up to 16 labels of the namespace that contains the target."""
     label_changes: Annotated[
-        tuple[LabelChangeModel, ...],
-        Field(
-            max_length=8,
-            description="Labels of the target or its namespace that agents have changed, as far back as the history reaches.",
-            json_schema_extra=ATOMIC,
-        ),
+        tuple[LabelChangeModel, ...], Field(max_length=8, json_schema_extra=ATOMIC)
     ] = ()
-    recent_changes: Annotated[
-        int | None,
-        Field(
-            ge=0,
-            description="How many changes the agent made in the namespace, from an hour before its request. Absent if no history could be read.",
-        ),
-    ] = None
+    """Labels of the target or its namespace that agents have changed, as far back as the history
+    reaches."""
+    recent_changes: Annotated[int | None, Field(ge=0)] = None
+    """How many changes the agent made in the namespace, from an hour before its request. Absent if
+    no history could be read."""
     object_names: Annotated[
         dict[str, Annotated[tuple[_Name, ...], Field(max_length=5, json_schema_extra=ATOMIC)]],
-        Field(
-            default_factory=dict,
-            max_length=64,
-            description="For a namespace: the names of up to five objects of each resource, except PersistentVolumeClaims.",
-        ),
+        Field(default_factory=dict, max_length=64),
     ]
+    """For a namespace: the names of up to five objects of each resource, except
+    PersistentVolumeClaims."""
 
 
 class ChangeRequestStatus(Status):
@@ -378,96 +251,54 @@ class ChangeRequestStatus(Status):
     Only the operator writes it. It can end a request, but never allows a change.
     """
 
-    impact: Annotated[
-        dict[str, Count],
-        Field(
-            default_factory=dict,
-            max_length=64,
-            description="The rebuildable objects that would be deleted with the target, by kind.",
-        ),
-    ]
+    impact: Annotated[dict[str, Count], Field(default_factory=dict, max_length=64)]
+    """The rebuildable objects that would be deleted with the target, by kind."""
     losses: Annotated[
         tuple[Annotated[str, Field(max_length=1024)], ...],
-        Field(
-            max_length=64,
-            description="One line for each PVC, volume and load balancer that would be deleted. Programs should read lossDetails.",
-            json_schema_extra=ATOMIC,
-        ),
+        Field(max_length=64, json_schema_extra=ATOMIC),
     ] = ()
-    kept: Annotated[
-        str,
-        Field(
-            max_length=2048,
-            description="What can be restored after the deletion, and what is permanently lost, as a sentence. Programs should read retention.",
-        ),
-    ] = ""
+    """One line for each PVC, volume and load balancer that would be deleted. Programs should read
+    lossDetails."""
+    kept: Annotated[str, Field(max_length=2048)] = ""
+    """What can be restored after the deletion, and what is permanently lost, as a sentence.
+    Programs should read retention."""
     review: ReviewModel | None = None
     quorum: QuorumModel | None = None
     approvals: Annotated[
         tuple[SignatureModel, ...],
-        Field(
-            max_length=64,
-            description="The approvals that currently count.",
-            json_schema_extra=declare_list_type_map("reviewer"),
-        ),
+        Field(max_length=64, json_schema_extra=declare_list_type_map("reviewer")),
     ] = ()
+    """The approvals that currently count."""
     # `signed` repeats the names in `approvals` as one string, because a printer column shows only
     # the first value that its path matches.
-    signed: Annotated[
-        str,
-        Field(
-            max_length=1024,
-            description="How many of the required reviewers have approved, and who.",
-        ),
-    ] = ""
+    signed: Annotated[str, Field(max_length=1024)] = ""
+    """How many of the required reviewers have approved, and who."""
     eligible_reviewers: Annotated[
-        tuple[_Name, ...],
-        Field(
-            max_length=1024,
-            description="The Reviewers who may approve this request.",
-            json_schema_extra=ATOMIC,
-        ),
+        tuple[_Name, ...], Field(max_length=1024, json_schema_extra=ATOMIC)
     ] = ()
+    """The Reviewers who may approve this request."""
     remaining_reviewers: Annotated[
-        tuple[_Name, ...],
-        Field(
-            max_length=1024,
-            description="The eligible Reviewers whose approval would help to reach the quorum.",
-            json_schema_extra=ATOMIC,
-        ),
+        tuple[_Name, ...], Field(max_length=1024, json_schema_extra=ATOMIC)
     ] = ()
+    """The eligible Reviewers whose approval would help to reach the quorum."""
     shortfalls: Annotated[
-        tuple[ShortfallModel, ...],
-        Field(
-            max_length=64,
-            description="The environments that still lack approvals. One approval can count for several.",
-            json_schema_extra=ATOMIC,
-        ),
+        tuple[ShortfallModel, ...], Field(max_length=64, json_schema_extra=ATOMIC)
     ] = ()
-    confirmer: Annotated[
-        str,
-        Field(
-            max_length=253,
-            description="The Reviewer who requested this change, if they may confirm it themselves with a confirming key.",
-        ),
-    ] = ""
-    message: Annotated[
-        str,
-        Field(
-            max_length=4096, description="The state in one sentence, with the reviewer's comment."
-        ),
-    ] = ""
-    cause: Annotated[
-        str,
-        Field(
-            max_length=63,
-            description="Why the request expired: TargetDeleted, TargetChanged, NotNeeded, LossesGrew, AgentRemoved, Withdrawn, Undone, Replaced, ApprovalLapsed or TimedOut. RetentionFailed if it is pending only because its data could not be retained. Otherwise empty.",
-        ),
-    ] = ""
+    """The environments that still lack approvals. One approval can count for several."""
+    confirmer: Annotated[str, Field(max_length=253)] = ""
+    """The Reviewer who requested this change, if they may confirm it themselves with a confirming
+    key."""
+    message: Annotated[str, Field(max_length=4096)] = ""
+    """The state in one sentence, with the reviewer's comment."""
+    cause: Annotated[str, Field(max_length=63)] = ""
+    """Why the request expired: TargetDeleted, TargetChanged, NotNeeded, LossesGrew, AgentRemoved,
+    Withdrawn, Undone, Replaced, ApprovalLapsed or TimedOut. RetentionFailed if it is pending only
+    because its data could not be retained. Otherwise empty."""
     loss_details: LossDetailsModel | None = None
     retention: RetentionModel | None = None
     # The outcome defaults to Pending until the operator has written a status.
-    outcome: Annotated[Outcome, Field(description="The state.")] = Outcome.PENDING
+    outcome: Outcome = Outcome.PENDING
+    """The state."""
 
 
 CHANGE_REQUEST = Kind(

@@ -17,8 +17,10 @@ from countersign.api.v1alpha1.base import (
 class CloudAccountModel(Closed):
     """A ServiceAccount whose tokens a cloud accepts."""
 
-    namespace: Annotated[NamespaceName, Field(description="The namespace of the ServiceAccount.")]
-    name: Annotated[ObjectName, Field(description="The name of the ServiceAccount.")]
+    namespace: NamespaceName
+    """The namespace of the ServiceAccount."""
+    name: ObjectName
+    """The name of the ServiceAccount."""
     role: Annotated[
         str,
         Field(
@@ -27,32 +29,14 @@ class CloudAccountModel(Closed):
             description=f"The cloud identity that the ServiceAccount can assume: {ROLE_FORMATS}.",
         ),
     ]
-    audience: Annotated[
-        str,
-        Field(
-            min_length=1,
-            max_length=256,
-            description="The audience that the cloud expects in a token.",
-        ),
-    ]
-    session: Annotated[
-        Duration,
-        Field(
-            description="The longest session that the cloud gives for a token. Reviewers rely on it."
-        ),
-    ]
-    use_within: Annotated[
-        Duration | None,
-        Field(
-            description="For how long after approval the requester can get new tokens. Default: 1h."
-        ),
-    ] = None
-    unsigned: Annotated[
-        StrictBool | None,
-        Field(
-            description="If true, no approval is required. Set it only for a role that can delete nothing."
-        ),
-    ] = None
+    audience: Annotated[str, Field(min_length=1, max_length=256)]
+    """The audience that the cloud expects in a token."""
+    session: Duration
+    """The longest session that the cloud gives for a token. Reviewers rely on it."""
+    use_within: Duration | None = None
+    """For how long after approval the requester can get new tokens. Default: 1h."""
+    unsigned: StrictBool | None = None
+    """If true, no approval is required. Set it only for a role that can delete nothing."""
 
     def to_cloud_account(self) -> CloudAccount:
         return CloudAccount(

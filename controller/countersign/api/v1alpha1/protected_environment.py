@@ -64,15 +64,12 @@ _LabelKey = Annotated[str, Field(min_length=1, max_length=317, pattern=LABEL_KEY
 class RequirementModel(Closed):
     """One condition on a label."""
 
-    key: Annotated[_LabelKey, Field(description="The label.")]
-    operator: Annotated[
-        Literal["In", "NotIn", "Exists", "DoesNotExist"],
-        Field(description="How its value is compared."),
-    ]
-    values: Annotated[
-        tuple[_LabelValue, ...],
-        Field(max_length=64, description="For In and NotIn: the values.", json_schema_extra=ATOMIC),
-    ] = ()
+    key: _LabelKey
+    """The label."""
+    operator: Literal["In", "NotIn", "Exists", "DoesNotExist"]
+    """How its value is compared."""
+    values: Annotated[tuple[_LabelValue, ...], Field(max_length=64, json_schema_extra=ATOMIC)] = ()
+    """For In and NotIn: the values."""
 
 
 _REQUIREMENT_RULES = {
@@ -88,22 +85,13 @@ _REQUIREMENT_RULES = {
 class SelectorModel(Closed):
     """A label selector; empty selects every namespace."""
 
-    match_labels: Annotated[
-        dict[str, _LabelValue],
-        Field(
-            default_factory=dict,
-            max_length=32,
-            description="Labels that a namespace must have, with these values.",
-        ),
-    ]
+    match_labels: Annotated[dict[str, _LabelValue], Field(default_factory=dict, max_length=32)]
+    """Labels that a namespace must have, with these values."""
     match_expressions: Annotated[
         tuple[Annotated[RequirementModel, Field(json_schema_extra=_REQUIREMENT_RULES)], ...],
-        Field(
-            max_length=32,
-            description="Further conditions on labels; all must hold.",
-            json_schema_extra=ATOMIC,
-        ),
+        Field(max_length=32, json_schema_extra=ATOMIC),
     ] = ()
+    """Further conditions on labels; all must hold."""
 
     def to_selector(self) -> Selector:
         expressions = tuple(
@@ -117,43 +105,26 @@ class NamespacesModel(Closed):
     """The namespaces of the environment."""
 
     selector: Annotated[
-        SelectorModel,
-        Field(
-            description="Selects namespaces by label. Default: all namespaces.",
-            json_schema_extra={"x-kubernetes-map-type": "atomic"},
-        ),
+        SelectorModel, Field(json_schema_extra={"x-kubernetes-map-type": "atomic"})
     ] = SelectorModel()
-    exclude: Annotated[
-        tuple[NamespaceName, ...],
-        Field(max_length=256, description="Names of excluded namespaces.", json_schema_extra=SET),
-    ] = ()
+    """Selects namespaces by label. Default: all namespaces."""
+    exclude: Annotated[tuple[NamespaceName, ...], Field(max_length=256, json_schema_extra=SET)] = ()
+    """Names of excluded namespaces."""
 
 
 class ApprovalRulesModel(Closed):
     """Who must approve, and for how long an approval is valid."""
 
-    required: Annotated[
-        StrictInt, Field(ge=1, le=20, description="How many reviewers must approve.")
-    ] = 1
-    teams: Annotated[
-        tuple[Team, ...],
-        Field(
-            max_length=64,
-            description="Only members of these teams may approve. Default: all Reviewers.",
-            json_schema_extra=SET,
-        ),
-    ] = ()
-    hardware_keys_only: Annotated[
-        StrictBool,
-        Field(description="Only accept signatures by hardware keys (sk-) that somebody touched."),
-    ] = False
+    required: Annotated[StrictInt, Field(ge=1, le=20)] = 1
+    """How many reviewers must approve."""
+    teams: Annotated[tuple[Team, ...], Field(max_length=64, json_schema_extra=SET)] = ()
+    """Only members of these teams may approve. Default: all Reviewers."""
+    hardware_keys_only: StrictBool = False
+    """Only accept signatures by hardware keys (sk-) that somebody touched."""
     use_within: Annotated[
-        Duration,
-        Field(
-            description="How long an approved change can be made, counted from the last required approval.",
-            json_schema_extra={"default": render_duration(_DEFAULT_USE_WITHIN)},
-        ),
+        Duration, Field(json_schema_extra={"default": render_duration(_DEFAULT_USE_WITHIN)})
     ] = _DEFAULT_USE_WITHIN
+    """How long an approved change can be made, counted from the last required approval."""
 
     def to_approval_rules(self) -> ApprovalRules:
         return ApprovalRules(self.required, self.teams, self.hardware_keys_only, self.use_within)
@@ -162,18 +133,10 @@ class ApprovalRulesModel(Closed):
 class ResourceModel(Closed):
     """A kind of resource, by API group and plural name."""
 
-    group: Annotated[
-        str,
-        Field(
-            max_length=253, pattern=API_GROUP, description='The API group; "" is the core group.'
-        ),
-    ]
-    resource: Annotated[
-        str,
-        Field(
-            min_length=1, max_length=63, pattern=PLURAL, description="Plural name; no subresource."
-        ),
-    ]
+    group: Annotated[str, Field(max_length=253, pattern=API_GROUP)]
+    """The API group; "" is the core group."""
+    resource: Annotated[str, Field(min_length=1, max_length=63, pattern=PLURAL)]
+    """Plural name; no subresource."""
 
 
 Incident = Annotated[str, Field(min_length=1, max_length=32, pattern=DNS_LABEL)]
@@ -182,18 +145,12 @@ Incident = Annotated[str, Field(min_length=1, max_length=32, pattern=DNS_LABEL)]
 class GlassModel(Closed):
     """Break-glass: an announcement that people need no approval for one hour."""
 
-    since: Annotated[
-        Time, Field(alias="from", description="When break-glass begins. It ends after one hour.")
-    ]
-    by: Annotated[Username, Field(description="Your own username.")]
-    why: Annotated[
-        str,
-        Field(
-            min_length=10,
-            max_length=500,
-            description="Why you need break-glass. Everybody can read this.",
-        ),
-    ]
+    since: Annotated[Time, Field(alias="from")]
+    """When break-glass begins. It ends after one hour."""
+    by: Username
+    """Your own username."""
+    why: Annotated[str, Field(min_length=10, max_length=500)]
+    """Why you need break-glass. Everybody can read this."""
 
     def to_break_glass(self) -> BreakGlass:
         return BreakGlass(self.since, self.by, self.why)
@@ -205,21 +162,15 @@ class LockdownModel(Closed):
     All protected changes by agents are denied until spec.lockdownLifted names the incident.
     """
 
-    incident: Annotated[
-        Incident,
-        Field(
-            description="The incident's ID. To end the lockdown after you have investigated, copy it into spec.lockdownLifted."
-        ),
-    ]
-    since: Annotated[Time, Field(description="When the tampering was noticed.")]
-    guard: Annotated[
-        str,
-        Field(
-            max_length=300,
-            description="The admission policy or webhook configuration that was tampered with.",
-        ),
-    ]
-    what: Annotated[str, Field(max_length=1000, description="What was done to it.")]
+    incident: Incident
+    """The incident's ID. To end the lockdown after you have investigated, copy it into
+    spec.lockdownLifted."""
+    since: Time
+    """When the tampering was noticed."""
+    guard: Annotated[str, Field(max_length=300)]
+    """The admission policy or webhook configuration that was tampered with."""
+    what: Annotated[str, Field(max_length=1000)]
+    """What was done to it."""
 
     def to_lockdown(self) -> Lockdown:
         return Lockdown(self.incident, self.since, self.guard, self.what)
@@ -228,56 +179,35 @@ class LockdownModel(Closed):
 class ProtectedEnvironmentSpec(Closed):
     """What is protected, from whom, and how many approvals a change needs."""
 
-    namespaces: Annotated[
-        NamespacesModel,
-        Field(description="The namespaces of the environment. Default: all namespaces."),
-    ] = NamespacesModel()
-    protect_from: Annotated[
-        ProtectFrom,
-        Field(
-            description="Whose changes require approval. Agents: only registered agents. People: also humans. "
-            "Everyone: also ServiceAccounts, but never the cluster's own controllers."
-        ),
-    ]
+    namespaces: NamespacesModel = NamespacesModel()
+    """The namespaces of the environment. Default: all namespaces."""
+    protect_from: ProtectFrom
+    """Whose changes require approval. Agents: only registered agents. People: also humans.
+    Everyone: also ServiceAccounts, but never the cluster's own controllers."""
     exceptions: Annotated[
-        tuple[SubjectItem, ...],
-        Field(
-            alias="except",
-            max_length=64,
-            description="Identities that need no approval. Agents cannot be exempted.",
-            json_schema_extra=ATOMIC,
-        ),
+        tuple[SubjectItem, ...], Field(alias="except", max_length=64, json_schema_extra=ATOMIC)
     ] = ()
-    own_work: Annotated[
-        Duration | None,
-        Field(
-            description="For how long people and agents may delete what they created without approval, unless that also deletes somebody else's objects. Default: never."
-        ),
-    ] = None
-    protect: Annotated[
-        Protect | None,
-        Field(
-            description="Which deletions require approval. Data: namespaces, and objects that hold or own data. "
-            "Everything (the default): also Deployments, StatefulSets, DaemonSets, CronJobs, Services, Ingresses, Gateways and their routes."
-        ),
-    ] = None  # no CRD default: it would alter stored ProtectedEnvironments, and so invalidate approvals of changes to them
-    mode: Annotated[
-        Mode,
-        Field(
-            description="Enforce denies protected changes until they are approved. Audit allows and records them. The agent rules that protect data and Countersign itself deny in both modes. Only those whom protectFrom covers need approval to change Enforce to Audit: by default, people need none."
-        ),
-    ] = Mode.ENFORCE
-    approvals: Annotated[
-        ApprovalRulesModel,
-        Field(description="Who must approve, and for how long an approval is valid."),
-    ] = ApprovalRulesModel()
-    people_confirm: Annotated[
-        StrictBool | None,
-        Field(
-            description="Whether people may confirm their own changes by touching a confirming key, instead of asking a reviewer. "
-            "Agents still need approval."
-        ),
-    ] = None  # no CRD default: it would alter stored ProtectedEnvironments, and so invalidate approvals of changes to them
+    """Identities that need no approval. Agents cannot be exempted."""
+    own_work: Duration | None = None
+    """For how long people and agents may delete what they created without approval, unless that
+    also deletes somebody else's objects. Default: never."""
+    # No CRD default: it would alter stored ProtectedEnvironments, and so invalidate approvals of
+    # changes to them.
+    protect: Protect | None = None
+    """Which deletions require approval. Data: namespaces, and objects that hold or own data.
+    Everything (the default): also Deployments, StatefulSets, DaemonSets, CronJobs, Services,
+    Ingresses, Gateways and their routes."""
+    mode: Mode = Mode.ENFORCE
+    """Enforce denies protected changes until they are approved. Audit allows and records them. The
+    agent rules that protect data and Countersign itself deny in both modes. Only those whom
+    protectFrom covers need approval to change Enforce to Audit: by default, people need none."""
+    approvals: ApprovalRulesModel = ApprovalRulesModel()
+    """Who must approve, and for how long an approval is valid."""
+    # No CRD default: it would alter stored ProtectedEnvironments, and so invalidate approvals of
+    # changes to them.
+    people_confirm: StrictBool | None = None
+    """Whether people may confirm their own changes by touching a confirming key, instead of asking
+    a reviewer. Agents still need approval."""
     registration: Annotated[
         Registration | None,
         Field(
@@ -308,60 +238,43 @@ class ProtectedEnvironmentSpec(Closed):
         ),
     ] = None  # no CRD default: it would alter stored ProtectedEnvironments, and so invalidate approvals of changes to them
     # The next four fields have no CRD default either.
-    agent_writes: Annotated[
-        AgentWrites | None,
-        Field(
-            description="OnApproval: an agent can write or exec in one of these namespaces only after reviewers have approved its access, which lasts for approvals.useWithin, at most an hour. "
-            "Protected deletions require only their own approval. This needs a selector, and has no effect in Audit mode. Default: agents' ordinary writes need no approval."
-        ),
-    ] = None
-    retain_volumes: Annotated[
-        RetainVolumes | None,
-        Field(
-            description="OnApproval (the default): the volumes of approved deletions and of own work are retained. "
-            "Always: the disk of every bound volume stays for keepDeleted, whoever deletes its PVC. This also applies in Audit mode. "
-            "A disk that its creator deletes as own work goes at most twice ownWork after its creation."
-        ),
-    ] = None
+    agent_writes: AgentWrites | None = None
+    """OnApproval: an agent can write or exec in one of these namespaces only after reviewers have
+    approved its access, which lasts for approvals.useWithin, at most an hour. Protected deletions
+    require only their own approval. This needs a selector, and has no effect in Audit mode.
+    Default: agents' ordinary writes need no approval."""
+    retain_volumes: RetainVolumes | None = None
+    """OnApproval (the default): the volumes of approved deletions and of own work are retained.
+    Always: the disk of every bound volume stays for keepDeleted, whoever deletes its PVC. This also
+    applies in Audit mode. A disk that its creator deletes as own work goes at most twice ownWork
+    after its creation."""
     excluded_storage_classes: Annotated[
-        tuple[_StorageClassName, ...] | None,
-        Field(
-            max_length=64,
-            description="StorageClasses whose volumes `retainVolumes: Always` leaves out. Approved deletions and own work still retain them.",
-            json_schema_extra=SET,
-        ),
+        tuple[_StorageClassName, ...] | None, Field(max_length=64, json_schema_extra=SET)
     ] = None
-    record_deletions: Annotated[
-        RecordDeletions | None,
-        Field(
-            description="OnApproval (the default): the history records approved deletions, and those of requesters who need approval. "
-            "Always: it copies every deleted object, including Secrets, so that it can be restored for keepDeleted whoever deletes it. This also applies in Audit mode. "
-            "In the environment default, it also covers most cluster-scoped kinds, and the objects of a deleted CRD that Countersign may read."
-        ),
-    ] = None
+    """StorageClasses whose volumes `retainVolumes: Always` leaves out. Approved deletions and own
+    work still retain them."""
+    record_deletions: RecordDeletions | None = None
+    """OnApproval (the default): the history records approved deletions, and those of requesters who
+    need approval. Always: it copies every deleted object, including Secrets, so that it can be
+    restored for keepDeleted whoever deletes it. This also applies in Audit mode. In the environment
+    default, it also covers most cluster-scoped kinds, and the objects of a deleted CRD that
+    Countersign may read."""
     resources: Annotated[
         tuple[ResourceModel, ...],
-        Field(
-            max_length=64,
-            description="Additional kinds whose deletion requires approval: in the environment's namespaces, or everywhere when cluster-scoped.",
-            json_schema_extra=declare_list_type_map("group", "resource"),
-        ),
+        Field(max_length=64, json_schema_extra=declare_list_type_map("group", "resource")),
     ] = ()
+    """Additional kinds whose deletion requires approval: in the environment's namespaces, or
+    everywhere when cluster-scoped."""
     cloud_accounts: Annotated[
         tuple[CloudAccountModel, ...],
-        Field(
-            max_length=256,
-            description="ServiceAccounts with access to a cloud account. "
-            "Getting their tokens, running or entering their pods, and changing their annotations require approval, for agents and for the people that protectFrom covers.",
-            json_schema_extra=declare_list_type_map("namespace", "name"),
-        ),
+        Field(max_length=256, json_schema_extra=declare_list_type_map("namespace", "name")),
     ] = ()
-    when_agents_can_impersonate: Annotated[
-        Literal["Report", "Widen"] | None,
-        Field(
-            description="Has no effect. Set protectFrom to also require approval from the people and ServiceAccounts that an agent could impersonate."
-        ),
-    ] = None
+    """ServiceAccounts with access to a cloud account. Getting their tokens, running or entering
+    their pods, and changing their annotations require approval, for agents and for the people that
+    protectFrom covers."""
+    when_agents_can_impersonate: Literal["Report", "Widen"] | None = None
+    """Has no effect. Set protectFrom to also require approval from the people and ServiceAccounts
+    that an agent could impersonate."""
 
 
 class ProtectedEnvironmentStatus(Status):

@@ -50,74 +50,52 @@ _NEW_KEYS_LIMIT_RULES: Final = {
 class KeyModel(Closed):
     """A public key with which this person approves."""
 
-    name: Annotated[
-        str,
-        Field(
-            min_length=1,
-            max_length=63,
-            pattern=WORD,
-            description="A name for the key, shown beside each approval.",
-        ),
-    ]
-    public_key: Annotated[
-        str,
-        Field(
-            min_length=1,
-            max_length=4096,
-            pattern=ONE_LINE,
-            description="One line of OpenSSH's public key format, as in id_ed25519.pub: ed25519, ecdsa, rsa (3072 bits or more), or sk-.",
-        ),
-    ]
-    not_after: Annotated[Time | None, Field(description="When the key expires.")] = None
+    name: Annotated[str, Field(min_length=1, max_length=63, pattern=WORD)]
+    """A name for the key, shown beside each approval."""
+    public_key: Annotated[str, Field(min_length=1, max_length=4096, pattern=ONE_LINE)]
+    """One line of OpenSSH's public key format, as in id_ed25519.pub: ed25519, ecdsa, rsa (3072 bits
+    or more), or sk-."""
+    not_after: Time | None = None
+    """When the key expires."""
 
 
 class ReviewerSpec(Closed):
     """A person's Kubernetes usernames, teams and public keys."""
 
     usernames: Annotated[
-        tuple[Username, ...],
-        Field(
-            min_length=1,
-            max_length=64,
-            description="All usernames under which the API server may see this person; each belongs to one Reviewer only.",
-            json_schema_extra=SET,
-        ),
+        tuple[Username, ...], Field(min_length=1, max_length=64, json_schema_extra=SET)
     ]
-    teams: Annotated[
-        tuple[Team, ...],
-        Field(
-            max_length=64,
-            description="This person's teams, as named in a ProtectedEnvironment's spec.approvals.teams.",
-            json_schema_extra=SET,
-        ),
-    ] = ()
+    """All usernames under which the API server may see this person; each belongs to one Reviewer
+    only."""
+    teams: Annotated[tuple[Team, ...], Field(max_length=64, json_schema_extra=SET)] = ()
+    """This person's teams, as named in a ProtectedEnvironment's spec.approvals.teams."""
     keys: Annotated[
         tuple[KeyModel, ...],
         Field(
             max_length=_MAX_KEYS,
-            description="The public keys with which this person approves. A sponsor who never approves needs none. Removing a key revokes it at once.",
             json_schema_extra=declare_list_type_map("name") | _NEW_KEYS_LIMIT_RULES,
         ),
     ] = ()
+    """The public keys with which this person approves. A sponsor who never approves needs none.
+    Removing a key revokes it at once."""
 
     confirming_keys: Annotated[
         tuple[KeyModel, ...],
         Field(
             max_length=_MAX_KEYS,
-            description="Hardware keys or passkeys with which this person confirms their own changes, if the environment sets peopleConfirm. "
-            "They cannot approve other requests. Adding one always requires approval.",
             json_schema_extra=declare_list_type_map("name") | _NEW_KEYS_LIMIT_RULES,
         ),
     ] = ()
+    """Hardware keys or passkeys with which this person confirms their own changes, if the
+    environment sets peopleConfirm. They cannot approve other requests. Adding one always requires
+    approval."""
 
 
 class ReviewerStatus(Status):
     """The observed state of this person's keys."""
 
-    last_signed: Annotated[
-        Time | None,
-        Field(description="When this person last approved, rejected or confirmed something."),
-    ] = None
+    last_signed: Time | None = None
+    """When this person last approved, rejected or confirmed something."""
 
 
 REVIEWER = Kind(
