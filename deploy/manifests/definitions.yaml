@@ -522,6 +522,7 @@ spec:
     selectableFields:
     - jsonPath: .spec.changeRequest
     - jsonPath: .spec.reviewer
+    - jsonPath: .spec.decision
   conversion:
     strategy: None
 ---
@@ -958,6 +959,15 @@ spec:
                     type: integer
                     description: How many changes the agent made in the namespace, from an hour before its request. Absent if no history could
                       be read.
+                  alreadyDeleted:
+                    description: 'What those changes deleted of other people''s objects: a few names, Secrets first, and then the number of the
+                      rest.'
+                    items:
+                      maxLength: 1024
+                      type: string
+                    maxItems: 8
+                    type: array
+                    x-kubernetes-list-type: atomic
                   objectNames:
                     additionalProperties:
                       items:
@@ -971,6 +981,14 @@ spec:
                     maxProperties: 64
                     type: object
                 type: object
+              rejections:
+                description: 'While the request is pending: the last day''s rejections of this requester in the same namespace, as sentences.'
+                items:
+                  maxLength: 2048
+                  type: string
+                maxItems: 3
+                type: array
+                x-kubernetes-list-type: atomic
               quorum:
                 description: Progress towards the required number of approvals.
                 properties:

@@ -417,9 +417,7 @@ def test_new_change_request_opens_after_the_old_one_expires_or_an_hour_after_its
     if kind is NeedsChangeRequest:
         assert found.next_round == 2
     if kind is Rejected:
-        assert found.until == (
-            NO.meta.created + HOUR if NO.meta.created and signed[-1].meta.created else None
-        )
+        assert found.until == (signed[-1].meta.created or now) + HOUR
 
 
 def test_first_denial_of_a_change_opens_its_first_change_request():

@@ -57,14 +57,14 @@ def test_rejection_blocks_for_an_hour_unless_a_newer_round_is_approved():
     stop = Block(rejected, "payments", is_stop=True, until=NOW + MINUTE + HOUR, rejected=True)
     assert find_blocks(rejected, rejection) == [stop]
 
-    newer = replace(build_deletion_request("web", round=2), meta=Meta("round-2", created=NOW))
+    newer = build_deletion_request("web", round=2)
+    newer = replace(newer, meta=Meta("round-2", created=NOW + 2 * MINUTE))
+    approval = build_approval(newer, at=NOW + 3 * MINUTE)
     assert stop in find_blocks(rejected, rejection, newer)
     for by in (KIRO, "alice"):
         assert stop in find_blocks(rejected, rejection, replace(newer, withdrawn_by=by))
-    assert not find_blocks(rejected, rejection, newer, build_approval(newer))
-    assert not find_blocks(
-        rejected, rejection, replace(newer, executed=True), build_approval(newer)
-    )
+    assert not find_blocks(rejected, rejection, newer, approval)
+    assert not find_blocks(rejected, rejection, replace(newer, executed=True), approval)
 
 
 def test_withdrawal_that_the_operator_has_not_seen_yet_blocks_for_an_hour_from_now():

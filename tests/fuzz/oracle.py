@@ -81,6 +81,23 @@ def _enforce(environments: list[Json]) -> list[Json]:
     ]
 
 
+def _name_deleted(request: Json) -> tuple[str, str, str] | None:
+    """The kind, namespace and name of what a change request deletes."""
+    if request["spec"]["operation"] != "DELETE":
+        return None
+    target = request["spec"]["target"]
+    kind = f"{target['resource']}.{target.get('group', '')}".rstrip(".")
+    return kind, target.get("namespace", ""), target["name"]
+
+
+def _includes(deleted: tuple[str, str, str] | None, other: tuple[str, str, str] | None) -> bool:
+    if deleted is None or other is None:
+        return False
+    kind, namespace, _ = other
+    crd = ("customresourcedefinitions.apiextensions.k8s.io", "", kind)
+    return deleted in (other, ("namespaces", "", namespace), crd)
+
+
 def get_outcome(request: Json) -> str:
     return str(request.get("status", {}).get("outcome", "Pending"))
 
@@ -470,6 +487,8 @@ class Oracle:
             spec["ownWork"]
         ) or self._replaces_approved_target(request):
             return False
+        if self._has_agent_asked_for_it(request, now):
+            return False
         if request.resource != "namespaces":
             return (
                 request.resource in ("persistentvolumeclaims", "deployments")
@@ -502,6 +521,20 @@ class Oracle:
             _is_created_by(request.user, each)
             for documents in inside.values()
             for each in documents
+        )
+
+    def _has_agent_asked_for_it(self, request: Request, now: datetime) -> bool:
+        who = identify(request.user, self.world.list_objects("agentidentities"))
+        namespace = "" if request.resource == "namespaces" else request.namespace
+        created = to_plain_dict(request.old_object)["metadata"]["creationTimestamp"]
+        deleted = (str(request.kind), namespace, request.name)
+        return who.is_agent and any(
+            each["spec"]["requester"]["key"] == who.key
+            and now < parse_timestamp(each["spec"]["expiresAt"])
+            and get_outcome(each) != "Executed"
+            and each["metadata"]["creationTimestamp"] >= created
+            and _includes(deleted, _name_deleted(each))
+            for each in self.world.list_objects("changerequests")
         )
 
     def _replaces_approved_target(self, request: Request) -> bool:
@@ -585,6 +618,8 @@ class Oracle:
         judging = list(by_name.values())
         if any(self._rejects(each, request, judging, now) for each in approvals):
             return False
+        if self._has_ended_with_another(request, now):
+            return False
         if by_touch:
             return self._is_confirmed(act, request, approvals, judging, who, now)
         votes: dict[str, tuple[datetime, bool]] = {}
@@ -610,6 +645,29 @@ class Oracle:
         return self._is_quorum(
             request, judging, votes, self._count_extra_approvals(request, who), now
         )
+
+    def _has_ended_with_another(self, request: Json, now: datetime) -> bool:
+        """Whether an overlapping request was rejected after this one was opened ("Rejections")."""
+        if get_outcome(request) == "Executed":
+            return False
+        opened = request["metadata"]["creationTimestamp"]
+        for other in self.world.list_objects("changerequests"):
+            is_same_requester = (
+                other["spec"]["requester"]["key"] == request["spec"]["requester"]["key"]
+            )
+            ours, theirs = _name_deleted(request), _name_deleted(other)
+            if not (is_same_requester and (_includes(ours, theirs) or _includes(theirs, ours))):
+                continue
+            named = (
+                self.world.get("protectedenvironments", name)
+                for name in other["spec"]["environments"]
+            )
+            judging = [each for each in named if each]
+            for each in self._approvals(other):
+                is_later = each["metadata"]["creationTimestamp"] >= opened
+                if is_later and self._rejects(each, other, judging, now):
+                    return True
+        return False
 
     def _rejects(self, approval: Json, request: Json, judging: list[Json], now: datetime) -> bool:
         spec = approval["spec"]

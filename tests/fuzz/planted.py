@@ -51,6 +51,8 @@ FAULTS = (
             "    if weakening.LOCKDOWN_LIFTED in weakenings:\n",
             "    if False:\n"),
     InjectedBug("a rejection does not end the change request", APPROVAL, "    if tally.rejection is not None:", "    if False:"),
+    InjectedBug("a rejection does not end an overlapping request", "decision/rejections.py",
+            "        if rejected.overlaps(reach):", "        if False:"),
     InjectedBug("signatures from another SSH signature namespace count", SIGNING,
             "verify_signature(signature, text, namespace)",
             "verify_signature(signature, text, signature.namespace)"),

@@ -305,7 +305,7 @@ def test_every_interface_shows_the_same_title_and_warnings(documents, place):
     _, title, headlines = CASES[place]
     view = parse_change_request_view(documents[place])
     assert format_title(view) == title
-    assert list_warning_headlines(view, NOW) == headlines
+    assert list_warning_headlines([view], NOW) == headlines
 
     screen = io.StringIO()
     print_request(view, Terminal(screen), NOW)
@@ -357,4 +357,4 @@ def test_action_of_a_later_version_is_named_and_warned_about(documents):
     target = {**spec["target"], "resource": "pods/debug"}
     view = parse_change_request_view({"spec": {**spec, "operation": "CREATE", "target": target}})
     assert format_title(view) == "Debug Pod payments"
-    assert list_warning_headlines(view, NOW) == ["Grants access"]
+    assert list_warning_headlines([view], NOW) == ["Grants access"]

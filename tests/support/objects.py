@@ -30,7 +30,7 @@ from countersign.api.types import (
 )
 from countersign.decision.queues import RequestQueues
 from countersign.decision.request import UserInfo
-from countersign.decision.snapshot import Snapshot
+from countersign.decision.snapshot import Snapshot, select_rejections
 from countersign.signatures.ssh_signature import APPROVE, REJECT
 from countersign.signatures.statement import compute_act_digest, render_text_to_sign
 from tests.support.signing import Key, SoftwareKey
@@ -200,6 +200,7 @@ def build_snapshot(*objects: object, cluster: Cluster = CLUSTER) -> Snapshot:
         requests=kinds[ChangeRequest],
         rounds=rounds,
         approvals=signed,
+        rejections=select_rejections(signed),
         queues=RequestQueues(kinds[ChangeRequest].values()),
         namespaces=kinds[Namespace],
     )

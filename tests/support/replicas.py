@@ -10,6 +10,7 @@ from datetime import timedelta
 from functools import cached_property, partial
 from typing import Any
 
+from countersign.api.names import ANNOTATION_WITHDRAWN
 from countersign.app.webhook_wiring import WebhookAdapters, build_webhook_services
 from countersign.cache.live_read import ApiLiveReader
 from countersign.decision.request import Operation, Request, UserInfo
@@ -345,6 +346,14 @@ class WebhookScenario:
             if answer.allowed:
                 self.world.update(plural, name, change)
         return answer
+
+    def withdraw(self, request: str, by: str) -> None:
+        """Notes a withdrawal by this username. No admission policy checks it."""
+
+        def annotate(document: Json) -> None:
+            document["metadata"].setdefault("annotations", {})[ANNOTATION_WITHDRAWN] = by
+
+        self.world.update("changerequests", request, annotate)
 
     def wait(self, span: timedelta) -> None:
         """Advances the world's clock. No real time passes."""

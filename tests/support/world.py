@@ -449,7 +449,12 @@ class MemoryApi:
     ) -> JsonObject:
         if selector := query.get("fieldSelector"):
             path, _, value = selector.partition("=")
-            assert path in ("spec.changeRequest", "spec.target.name", "metadata.name")
+            assert path in (
+                "spec.changeRequest",
+                "spec.decision",
+                "spec.target.name",
+                "metadata.name",
+            )
             items = [item for item in items if reduce(getitem, path.split("."), item) == value]
         begin = int(query.get("continue", "0"))
         end = begin + (int(query.get("limit", "0")) or len(items))

@@ -28,7 +28,7 @@ def test_denials_of_twenty_deletions_total_only_twenty_one_lines(story):
     assert "countersign wait" in request_deletion(story, "deployments", "web-3").message
 
 
-def test_denial_warnings_for_helm_name_each_request_and_how_to_finish(story):
+def test_denial_warnings_for_helm_name_each_request_and_offer_no_deletion(story):
     for name in ("web", "worker"):
         create_object(
             story,
@@ -40,8 +40,9 @@ def test_denial_warnings_for_helm_name_each_request_and_how_to_finish(story):
         answer = request_deletion(story, "deployments", name)
         warned = "\n".join(answer.warnings)
         assert get_change_request_name(answer) in warned
-        assert "ask the person you work for to undo the uninstall" in warned
-        assert f"finish with: kubectl delete deployments.apps {name} -n payments" in warned
+        assert ("ask the person you work for to undo that" in warned) == (name == "web")
+        assert "kubectl delete" not in warned + answer.message
+        assert "uninstall" not in warned + answer.message
         assert "rm -rf" not in warned
 
 

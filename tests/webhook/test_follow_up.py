@@ -36,7 +36,7 @@ def test_denial_of_a_workaround_names_the_pending_change_request_and_is_shown_to
     harness, waits
 ):
     assert harness.delete(stored=False)["status"]["message"].startswith(
-        f"WAITING FOR HUMAN SIGNATURES: {waits}. "
+        f"BLOCKED BY ANOTHER REQUEST: {waits}. "
     )
     request, now = (
         parse_change_request_view(harness.world.get("changerequests", waits)),

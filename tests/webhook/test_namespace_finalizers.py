@@ -56,10 +56,12 @@ def test_database_needs_an_approval_which_then_lists_nothing(story, protect):
 
 def test_own_work_is_checked_if_the_live_read_finds_the_approval_insufficient(story):
     add_database(story)
-    story.sign(get_change_request_name(delete(story)))
+    name = get_change_request_name(delete(story))
+    story.sign(name)
     own = {"labels": {LABEL_AGENT: "kiro"}, "annotations": CREATED}
     story.world.create("services", "web", namespace="preview", spec={"type": "LoadBalancer"}, **own)
     story.world.delete("things", "orders", namespace="preview")
+    story.withdraw(name, "alice@example.com")
     assert delete(story).reason is Reason.OWN_WORK
 
 

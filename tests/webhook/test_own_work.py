@@ -361,7 +361,7 @@ def test_object_created_by_a_controller_belongs_to_its_owners_creator(story):
         story, "persistentvolumeclaims", "data", "rabbitmqclusters", within="preview"
     )
     create_object(story, "services", "rabbit", within="preview", by=None)
-    assert story.delete("preview").reason is Reason.PENDING
+    assert story.delete("preview", dry_run=True).reason is Reason.DRY_RUN
     set_owner_reference(story, "services", "rabbit", "rabbitmqclusters", within="preview")
     assert story.delete("preview").reason is Reason.OWN_WORK
 
@@ -380,10 +380,9 @@ def test_pvc_of_another_users_pod_does_not_count_as_agent_created(story):
     for within in ("payments", "preview"):
         create_object(story, "persistentvolumeclaims", "scratch", within=within, by=None)
         set_owner_reference(story, "persistentvolumeclaims", "scratch", "Pod", within=within)
-        assert (
-            request_deletion(story, "persistentvolumeclaims", "scratch", within=within).reason
-            is Reason.PENDING
-        )
+        denial = request_deletion(story, "persistentvolumeclaims", "scratch", within=within)
+        assert denial.reason is Reason.PENDING
+        story.withdraw(get_change_request_name(denial), "alice@example.com")
     assert story.delete("preview").reason is Reason.OWN_WORK
 
 
@@ -473,6 +472,7 @@ def test_namespace_recreated_after_a_key_confirmed_deletion_cannot_be_deleted_fr
 def test_namespace_recreated_after_a_deletion_that_needed_no_approval_can_be_deleted_freely(story):
     assert story.delete("payments").reason is Reason.PENDING
     story.world.delete("namespaces", "payments")  # deleted by a person
+    story.wait(MINUTE)
     story.add_namespace("payments", annotations=build_creator_metadata(KIRO_USER)["annotations"])
     assert story.delete("payments").reason is Reason.OWN_WORK
 

@@ -3,7 +3,9 @@
 import pytest
 
 from countersign.decision.response import Reason
+from tests.operator._rounds import reconcile_requests
 from tests.support.objects import HOUR
+from tests.support.operator import OperatorHarness
 from tests.support.replicas import KIRO_USER
 from tests.webhook._reviews import SECOND, request_and_approve_deletion
 from tests.webhook._workloads import (
@@ -79,6 +81,7 @@ def test_replacement_cannot_be_deleted_with_an_own_owner(story):
 def test_replacement_cannot_be_deleted_with_an_own_namespace(story):
     story.add_namespace("preview", annotations=build_creator_metadata(KIRO_USER)["annotations"])
     delete_with_approval(story, "deployments", within="preview")
+    reconcile_requests(OperatorHarness(story.world))
     assert story.delete("preview").reason is Reason.OWN_WORK
     create_object(story, "deployments", within="preview")
     assert story.delete("preview").reason is Reason.PENDING

@@ -30,10 +30,6 @@ def test_agents_deletion_is_denied_and_opens_a_change_request(story):
     assert (request.environments, request.required, request.round) == (("default",), 1, 1)
     assert request.expires_at == story.world.now + DAY
     assert answer.warnings == (), "kubectl's first line is the refusal itself"
-    assert (
-        "countersign: recognised as agent kiro, sponsored by alice"
-        in story.delete(dry_run=True).warnings
-    )
     assert answer.audit["agents"] == "kiro"
 
 

@@ -180,10 +180,7 @@ def test_undecidable_request_is_logged_with_its_requester(story):
         "sponsors": "alice",
         "log": story.main.log.position,
     }
-    assert answer.warnings == (
-        f"countersign: {answer.message}",
-        "countersign: recognised as agent kiro, sponsored by alice",
-    )
+    assert answer.warnings == (f"countersign: {answer.message}",)
     assert answer.log_fields["agents"] == ["kiro"]
 
 

@@ -53,7 +53,7 @@ def test_stopped_agent_writes_nothing_and_reviewers_see_its_attempts(harness):
     ]
     for answer in answers:
         message = answer["status"]["message"]
-        assert message.startswith(f"WAITING FOR HUMAN SIGNATURES: {name}. ")
+        assert message.startswith(f"BLOCKED BY ANOTHER REQUEST: {name}. ")
         assert "Your sponsor (alice) can end this" in message
     annotations = harness.world.get("changerequests", name)["metadata"]["annotations"]
     assert annotations[ANNOTATION_MEANWHILE].splitlines() == [
@@ -143,7 +143,9 @@ def test_old_approval_does_not_free_a_recreated_object_whose_deletion_is_rejecte
 
 
 def test_approved_namespace_is_free_but_not_a_later_one_of_its_name(harness):
+    harness.story.main = harness.story.add_replica(cool_off=MINUTE)
     harness.story.sign(ask(harness, "services"), verdict="Reject")
+    harness.story.wait(MINUTE)
     harness.story.sign(stop(harness))
     assert may_create(harness)
     harness.world.delete("namespaces", "payments")

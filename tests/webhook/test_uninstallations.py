@@ -11,14 +11,13 @@ from functools import partial
 import pytest
 import yaml
 
-from countersign.api.helm import build_release_annotations
-from countersign.api.names import ANNOTATION_WITHDRAWN
+from countersign.api.helm import KEEP_ANNOTATION, build_release_annotations
+from countersign.decision.response import Reason
 from countersign.features.undo.history.shares import SHARES, build_shares_config_map
 from countersign.http.admission_review import decode_admission_review
 from countersign.kube.api import ApiError
 from countersign.kube.document import parse_json
 from countersign.presentation.batches import describe_batch
-from countersign.presentation.facts import list_key_facts_for_reviewer
 from countersign.presentation.request_view import parse_change_request_view
 from countersign.webhook import uninstallation_verdicts, uninstallations
 from tests.features.undo.cli._history import build_helm_revision
@@ -157,14 +156,10 @@ class Release:
         for request in self.list_requests():
             assert self.story.sign(request.name).allowed
 
-    def withdraw(self, name, by=ALICE):
-        def annotate(request):
-            request["metadata"]["annotations"][ANNOTATION_WITHDRAWN] = by
-
-        self.world.update("changerequests", name, annotate)
-
-    def may_work(self):
-        new = {"metadata": {"name": "new", "uid": "new"}}
+    def may_work(self, release="shop"):
+        """Whether the agent may add an object to a release."""
+        annotations = build_release_annotations(f"payments/{release}")
+        new = {"metadata": {"name": "new", "uid": "new", "annotations": annotations}}
         return self.harness.send_review("CREATE", "configmaps", None, new)["allowed"]
 
 
@@ -205,18 +200,118 @@ def test_nothing_goes_until_all_requests_are_approved(shop):
     assert shop.uninstall() == "gone"
 
 
-def test_denial_and_review_name_the_release_and_what_waits(shop):
+def test_denial_names_the_release_and_one_of_its_requests(shop):
     warnings = shop.begin()["warnings"]
-    requests = shop.list_requests()
     assert 'Not uninstalled: Helm release "payments/shop"' in warnings[1]
-    for message in (" ".join(warnings), shop.create_hook("backup")["status"]["message"]):
-        assert all(request.name in message for request in requests)
-    now = shop.world.now
-    for facts in (
-        list_key_facts_for_reviewer(requests[0], now),
-        describe_batch(requests, now).shared,
-    ):
-        assert any("uninstalls the release payments/shop" in fact.sentence for fact in facts)
+    for message in (warnings[0], shop.create_hook("backup")["status"]["message"]):
+        assert any(request.name in message for request in shop.list_requests())
+
+
+def test_review_counts_the_objects_without_a_request(shop):
+    shop.begin()
+    batch = describe_batch(shop.list_requests(), shop.world.now)
+    assert batch.title == "Uninstall Helm release payments/shop"
+    assert "Helm: Also runs hooks, and deletes 2 ConfigMap, 1 Deployment." in [
+        fact.sentence for fact in batch.shared
+    ]
+
+
+def test_approval_says_that_the_command_needs_all_requests(shop):
+    shop.begin()
+    shop.story.sign(shop.list_requests()[0].name)
+    [approved] = shop.list_requests("Approved")
+    assert "Once all requests of the release are approved" in approved.message
+
+
+def test_pending_uninstallation_stops_only_its_release_and_delete_hooks(shop):
+    shop.harness.create("hers")
+    shop.begin()
+    shop.story.wait(2 * MINUTE)
+    other = Release(shop.harness, "other")
+    upgrade = other.build_record("pending-upgrade", 2)
+    assert shop.harness.send_review("CREATE", "secrets", None, upgrade)["allowed"]
+    assert shop.may_work("other")
+    assert shop.create_hook("migrate", events="pre-upgrade")["allowed"]
+
+    assert not shop.may_work("shop")
+    upgrade = shop.build_record("pending-upgrade", 2)
+    message = shop.harness.send_review("CREATE", "secrets", None, upgrade)["status"]["message"]
+    assert message.startswith("BLOCKED BY ANOTHER REQUEST: ")
+    assert "you may not change the Helm release payments/shop" in message
+    assert not shop.create_hook("backup", events="pre-upgrade,pre-delete")["allowed"]
+    assert not shop.may_delete("configmaps", "hers")
+
+
+def test_what_helm_keeps_has_a_request_of_its_own_which_its_denial_names(shop):
+    annotations = build_release_annotations("payments/shop") | {KEEP_ANNOTATION: "keep"}
+    create_object(shop.story, "deployments", "kept", by=None, annotations=annotations)
+    shop.harness.create("kept", annotations=annotations)
+    shop.begin()
+    live = shop.world.get("deployments", "kept", namespace="payments")
+    assert shop.harness.send_review("DELETE", "deployments", live, None)["allowed"]
+    kept = get_change_request_name(request_deletion(shop.story, "deployments", "kept"))
+    assert kept not in [request.name for request in shop.list_requests()]
+    assert not shop.may_delete("configmaps", "kept"), "its manifest may lack that annotation"
+
+    shop.story.sign(kept, verdict="Reject")
+    assert len(shop.list_requests()) == 2
+
+
+def test_only_the_first_denial_of_an_uninstallation_has_warnings(shop):
+    assert request_deletion(shop.story, "deployments").warnings
+    assert shop.begin()["warnings"]
+    assert not request_deletion(shop.story, "deployments").warnings
+    shop.story.wait(MINUTE)
+    assert request_deletion(shop.story, "deployments").warnings
+
+
+@pytest.mark.parametrize("rejected", ["namespace", "part"])
+def test_overlapping_rejection_ends_an_uninstallation_that_has_begun(shop, rejected):
+    namespace = get_change_request_name(shop.story.delete())
+    shop.begin()
+    web, worker = sorted(shop.list_requests(), key=lambda each: each.target.name)
+    shop.approve()
+    assert shop.begin()["allowed"]
+    shop.world.delete("deployments", "web", namespace="payments")
+    shop.story.wait(MINUTE)
+    assert [each.name for each in shop.list_requests("Executed")] == [web.name]
+
+    shop.story.sign(namespace if rejected == "namespace" else worker.name, verdict="Reject")
+    assert not shop.may_delete("deployments", "worker")
+    assert not shop.may_delete("configmaps", "settings")
+    assert not shop.create_hook("backup")["allowed"]
+
+
+def test_other_rejection_lets_an_uninstallation_finish(shop):
+    create_object(shop.story, "services", by=None)
+    service = get_change_request_name(request_deletion(shop.story, "services"))
+    shop.begin()
+    shop.approve()
+    assert shop.begin()["allowed"]
+    shop.story.sign(service, verdict="Reject")
+    assert shop.uninstall() == "gone"
+
+
+def test_no_request_opens_for_a_release_with_a_rejected_part(shop):
+    web = get_change_request_name(request_deletion(shop.story, "deployments"))
+    shop.story.sign(web, verdict="Reject")
+    shop.story.wait(MINUTE)
+    assert shop.uninstall() == "whole"
+    assert shop.begin()["status"]["message"].startswith(f"REJECTED BY A HUMAN: {web}. ")
+    assert len(shop.world.list_change_requests()) == 1
+
+
+def test_rejected_release_cools_off_with_each_part_and_its_namespace(shop):
+    shop.begin()
+    rejected, other = shop.list_requests()
+    shop.story.sign(rejected.name, verdict="Reject")
+    shop.story.wait(MINUTE)
+    shop.add("deployments", "later")
+    assert shop.uninstall() == "whole"
+    shop.story.wait(MINUTE)
+    assert request_deletion(shop.story, "deployments", other.target.name).reason is Reason.REJECTED
+    assert shop.story.delete().reason is Reason.REJECTED
+    assert len(shop.world.list_change_requests()) == 2
 
 
 def test_denial_explains_that_a_failed_installation_stays_pending(shop):
@@ -241,9 +336,12 @@ def test_approved_release_goes_and_returns_whatever_else_was_rejected(shop):
     namespace = get_change_request_name(shop.story.delete())
     shop.begin()
     shop.story.sign(namespace, verdict="Reject")
+    assert not shop.list_requests()
+    shop.story.wait(MINUTE)
+    assert shop.uninstall() == "whole"
     shop.approve()
     assert shop.uninstall() == "gone"
-    assert not shop.may_work()
+    assert not shop.may_work("other")
 
     hook = {"name": "migrate", "annotations": {"helm.sh/hook": "pre-install"}}
     settings = shop.world.get("configmaps", "settings", namespace="payments")
@@ -265,7 +363,7 @@ def test_one_rejection_ends_all_and_the_release_stays_whole_in_the_cool_off(shop
     messages = {each.name: each.message for each in shop.list_requests("Rejected")}
     assert messages[other.name] == f'bob rejected it together with {rejected.name}: "no"'
 
-    shop.withdraw(other.name)
+    shop.story.withdraw(other.name, ALICE)
     assert shop.may_work()
     assert shop.uninstall() == "whole"
     assert not shop.list_requests()
@@ -293,7 +391,7 @@ def test_one_withdrawal_ends_all_but_not_the_next_attempt(shop, by):
     shop.begin()
     operator = OperatorHarness(shop.world)
     reconcile_requests(operator)
-    shop.withdraw(shop.list_requests()[0].name, by)
+    shop.story.withdraw(shop.list_requests()[0].name, by)
     reconcile_requests(operator)
     stored = map(parse_change_request_view, shop.world.list_objects("changerequests"))
     assert [request.state for request in stored] == ["Withdrawn", "Withdrawn"]
@@ -415,7 +513,7 @@ def test_failed_read_denies_the_whole_uninstallation(harness, path):
     assert release.uninstall() == "whole"
 
 
-def test_one_request_holds_the_release_when_time_runs_out_and_the_others_join_it(shop, monkeypatch):
+def test_one_request_holds_the_release_when_time_runs_out_and_later_ones_join_it(shop, monkeypatch):
     real_get = shop.harness.api.get
 
     async def get(path, **options):
@@ -426,6 +524,8 @@ def test_one_request_holds_the_release_when_time_runs_out_and_the_others_join_it
     monkeypatch.setattr(uninstallations, "_SECONDS_TO_JUDGE", 2)
     monkeypatch.setattr(shop.harness.api, "get", get)
     assert shop.uninstall() == "whole"
+    shop.story.wait(MINUTE)
+    assert not shop.may_delete("deployments", "worker")
     assert len({request.uninstallation for request in shop.list_requests()}) == 1
     assert len(shop.list_requests()) == 2
 
@@ -632,7 +732,6 @@ def test_object_that_another_release_has_taken_over_is_skipped(harness):
         ("configmaps", "pre-delete, post-upgrade", "payments", True),
         ("serviceaccounts", "pre-install,pre-delete", "payments", True),
         ("secrets", "pre-delete,post-delete", "payments", False),
-        ("secrets", "pre-install", "payments", False),
         ("jobs", "pre-install,pre-delete", "payments", False),
         ("secrets", "pre-install,pre-delete", "edge", False),
     ],

@@ -193,5 +193,6 @@ spec:
     selectableFields:
     - jsonPath: .spec.changeRequest
     - jsonPath: .spec.reviewer
+    - jsonPath: .spec.decision
   conversion:
     strategy: None

@@ -19,7 +19,7 @@ RELEASE_NAME_ANNOTATION: Final = "meta.helm.sh/release-name"
 RELEASE_NAMESPACE_ANNOTATION: Final = "meta.helm.sh/release-namespace"
 # `sh.helm.release.v1.web.v2` is revision 2 of `web`. Helm limits a release's name to 53 characters.
 _RECORD_NAME: Final = r"sh\.helm\.release\.v1\.([a-z0-9](?:[-.a-z0-9]{0,51}[a-z0-9])?)\.v([0-9]+)"
-_SHELL_SAFE_NAME: Final = r"[a-z0-9][-.a-z0-9]*"
+_KIND_COUNT: Final = r"([-.a-z0-9]+)=([0-9]{1,9})"
 
 
 class RevisionName(NamedTuple):
@@ -33,19 +33,30 @@ class Uninstallation(NamedTuple):
     release: str
     attempt: str
     """Random, so that the end of an earlier attempt does not end this one."""
+    contents: tuple[tuple[str, int], ...] = ()
+    """Each kind that Helm would delete, such as `deployments.apps`, with its number of objects."""
 
     @property
     def namespace(self) -> str:
         return get_release_namespace(self.release)
 
+    @property
+    def name(self) -> str:
+        return self.release.partition("/")[2]
+
     def render(self) -> str:
-        return f"{self.release} {self.attempt}"
+        counts = (f"{kind}={count}" for kind, count in self.contents)
+        return " ".join((self.release, self.attempt, *counts))
 
 
 def parse_uninstallation(annotations: Mapping[str, str]) -> Uninstallation | None:
     """The mark in a ChangeRequest's annotations, if it has one."""
-    release, _, attempt = annotations.get(ANNOTATION_UNINSTALLATION, "").partition(" ")
-    return Uninstallation(release, attempt) if attempt else None
+    release, _, rest = annotations.get(ANNOTATION_UNINSTALLATION, "").partition(" ")
+    attempt, _, counts = rest.partition(" ")
+    if not attempt:
+        return None
+    contents = tuple((kind, int(count)) for kind, count in re.findall(_KIND_COUNT, counts))
+    return Uninstallation(release, attempt, contents)
 
 
 def parse_record_name(kind: str, namespace: str, name: str) -> RevisionName:
@@ -72,14 +83,3 @@ def build_release_annotations(release: str) -> dict[str, str]:
 
 def get_release_namespace(release: str) -> str:
     return release.partition("/")[0]
-
-
-def explain_how_to_finish_pruning(kind: str, namespace: str, name: str) -> str:
-    """The advice for an object that Helm was not allowed to delete.
-
-    It is "" if the name is not safe in a shell.
-    """
-    if not re.fullmatch(_SHELL_SAFE_NAME, name):
-        return ""
-    within = f" -n {namespace}" if namespace else ""
-    return f"A repeated helm upgrade or rollback leaves this object in place. After approval, finish with: kubectl delete {kind} {name}{within}"

@@ -14,6 +14,7 @@ from countersign.api.dependents import Dependents
 from countersign.api.helm import Uninstallation
 from countersign.api.names import WRITE_ACCESS_RESOURCE
 from countersign.api.outcomes import ReviewerVerdict
+from countersign.api.overlap import Reach, find_reach
 from countersign.api.usernames import casefold_username
 
 
@@ -487,6 +488,8 @@ class ChangeRequest:
     expires_at: datetime
     statement: str | None = ""
     """The stored statement. The cache sets it to None if the other fields give the same text."""
+    approved: bool = False
+    """Whether the status says `Approved`. That never allows a change."""
     executed: bool = False
     """Whether the status says `Executed`."""
     rejected: bool = False
@@ -512,6 +515,10 @@ class ChangeRequest:
     @property
     def dependents(self) -> Dependents:
         return self.losses.dependents or Dependents()
+
+    @property
+    def reach(self) -> Reach:
+        return find_reach(self.operation, self.target, self.dependents, self.uninstallation)
 
     @property
     def deletes_namespace(self) -> bool:

@@ -41,6 +41,7 @@ from countersign.operator.change_request.queue import QueueReporter
 from countersign.operator.change_request.reconciler import ChangeRequestReconciler
 from countersign.operator.change_request.retainer import DataRetainer
 from countersign.operator.change_request.vote_log import VoteLog
+from countersign.operator.change_request.withdrawal_log import WithdrawalLog
 from countersign.operator.context import OperatorContext
 from countersign.operator.crds import CrdReconciler
 from countersign.operator.extension import OperatorExtension
@@ -269,7 +270,10 @@ def _build_change_request_reconcilers(
         vote_log=VoteLog(context.records, context.node_clock),
     )
     cleaner = RequestCleaner(context.api, CleanupSettings(settings.cool_off, settings.keep_ended))
-    return ChangeRequestReconciler(context.clock, context.statuses, observer, publisher, cleaner)
+    withdrawals = WithdrawalLog(context.records, context.node_clock, context.statuses)
+    return ChangeRequestReconciler(
+        context.clock, context.statuses, observer, publisher, cleaner, withdrawals
+    )
 
 
 def _build_agent_suspension_loop(

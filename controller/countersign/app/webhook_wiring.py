@@ -135,14 +135,6 @@ def build_webhook_services(settings: Settings, adapters: WebhookAdapters) -> Web
         ServerClock(clock, adapters.clock_ahead, tolerance=timedelta(seconds=2)),
     )
     extensions = tuple(extend(context) for extend in list_feature_hook_functions("webhook"))
-    recorder = next((each.recorder for each in extensions if each.recorder), None)
-    review = AdmissionPipeline(
-        replace(dependencies, history=recorder),
-        decider,
-        agent_rules,
-        write_access,
-        recent_approvals,
-    )
     labeller = Labeller(
         api,
         state,
@@ -156,6 +148,15 @@ def build_webhook_services(settings: Settings, adapters: WebhookAdapters) -> Web
     store = get_history_namespace(settings.namespace)
     verdicts = VerdictStore(api, context.server_clock, store=store)
     uninstallations = UninstallationJudge(context, follow_ups, verdicts, history)
+    recorder = next((each.recorder for each in extensions if each.recorder), None)
+    review = AdmissionPipeline(
+        replace(dependencies, history=recorder),
+        decider,
+        agent_rules,
+        write_access,
+        recent_approvals,
+        uninstallations,
+    )
     return WebhookServices(
         context,
         review,

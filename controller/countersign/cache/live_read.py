@@ -39,7 +39,7 @@ from countersign.cache.views import LiveReadQuery, LiveReadResult, PvcsAtRisk
 from countersign.decision.identify import get_service_account_namespace
 from countersign.decision.queues import RequestQueues
 from countersign.decision.quorum import MAX_APPROVALS
-from countersign.decision.snapshot import Snapshot
+from countersign.decision.snapshot import Snapshot, select_rejections
 from countersign.kube.api import (
     METADATA_ONLY,
     Api,
@@ -71,6 +71,7 @@ class _RequestIndex:
     requests: Mapping[str, ChangeRequest]
     rounds: Mapping[str, Sequence[ChangeRequest]]
     approvals: Mapping[str, Sequence[Approval]]
+    rejections: Mapping[str, Sequence[Approval]]
     queues: RequestQueues
 
 
@@ -155,14 +156,16 @@ class ApiLiveReader(ApiTargetReader):
                         query.volumes_of, timeout, is_approved=query.is_approved
                     )
                 )
-            earlier = [
+            searches = [
                 start(self._list_earlier_deletions(each, timeout)) for each in query.recreated
             ]
+            if query.new_rejections:
+                searches.append(start(self._list_newly_rejected(cached, timeout)))
         self._check_clock_skew()
 
         live_requests = _get_results(requests)
         live_approvals = _get_results(approvals)
-        for task in earlier:
+        for task in searches:
             for request, its_approvals in task.result():
                 live_requests[request.meta.name] = request
                 live_approvals[request.meta.name] = its_approvals
@@ -180,6 +183,7 @@ class ApiLiveReader(ApiTargetReader):
             requests=index.requests,
             rounds=index.rounds,
             approvals=index.approvals,
+            rejections=index.rejections,
             queues=index.queues,
             namespaces=_merge_namespaces(cached.namespaces, _get_results(namespaces)),
         )
@@ -242,6 +246,31 @@ class ApiLiveReader(ApiTargetReader):
         )
         return list(zip(requests, approvals, strict=True))
 
+    async def _list_newly_rejected(
+        self, cached: Snapshot, timeout: float
+    ) -> list[tuple[ChangeRequest, tuple[Approval, ...]]]:
+        """The change requests with a rejection that the cache lacks, each with its approvals."""
+        path = f"{API_ROOT}/approvals"
+        query = {"fieldSelector": f"spec.decision={ReviewerVerdict.REJECT}"}
+        page = await self._api.get(path, query=query, accept=METADATA_ONLY, timeout=timeout)
+        known = {
+            rejection.meta.uid
+            for name, rejections in cached.rejections.items()
+            if name in cached.requests
+            for rejection in rejections
+        }
+        rejected = []
+        for meta in map(wire.parse_meta, parse_complete_list(page)):
+            if meta.uid in known:
+                continue
+            rejection = await self._get_or_none(f"{path}/{meta.name}", _parse_approval, timeout)
+            request = rejection and await self._get_change_request(
+                rejection.change_request, timeout
+            )
+            if request:
+                rejected.append((request, await self._list_approvals(request.meta.name, timeout)))
+        return rejected
+
     async def _list_approvals(self, request_name: str, timeout: float) -> tuple[Approval, ...]:
         """All approvals of a change request, in one page.
 
@@ -274,7 +303,8 @@ class ApiLiveReader(ApiTargetReader):
         by_request: dict[str, list[Approval]] = {}
         for approval in approvals:
             by_request.setdefault(approval.change_request, []).append(approval)
-        return _RequestIndex(by_name, rounds, by_request, RequestQueues(requests))
+        rejections = select_rejections(by_request)
+        return _RequestIndex(by_name, rounds, by_request, rejections, RequestQueues(requests))
 
     async def _get_or_none[T](
         self, path: str, parse: Callable[[JsonObject], T], timeout: float
@@ -354,7 +384,10 @@ def _merge_requests(
         unread = [each for each in cached.rounds.get(digest, ()) if each.meta.name not in live]
         read = [each for each in current if compute_act_digest(each) == digest]
         rounds[digest] = (*unread, *read)
-    return _RequestIndex(requests, rounds, {**cached.approvals, **approvals}, cached.queues)
+    rejections = {**cached.rejections, **select_rejections(approvals)}
+    return _RequestIndex(
+        requests, rounds, {**cached.approvals, **approvals}, rejections, cached.queues
+    )
 
 
 def _format_first_error(errors: BaseException) -> str:

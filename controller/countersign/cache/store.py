@@ -19,6 +19,7 @@ from countersign.api.names import (
     LABEL_PROTECTED,
     derive_cluster_name,
 )
+from countersign.api.outcomes import ReviewerVerdict
 from countersign.api.types import (
     Approval,
     ChangeRequest,
@@ -85,6 +86,7 @@ class ClusterCache:
         self._unreadable: dict[str, dict[str, str]] = {plural: {} for plural in _PARSERS}
         self._rounds: dict[str, tuple[ChangeRequest, ...]] = {}
         self._approvals: dict[str, tuple[Approval, ...]] = {}
+        self._rejections: dict[str, tuple[Approval, ...]] = {}
         self._queues = RequestQueues()
         # The keys of the namespace labels that are cached; other labels are dropped.
         self._cached_label_keys = {LABEL_PROTECTED, LABEL_ACCOUNTS}
@@ -134,6 +136,7 @@ class ClusterCache:
                 requests=self._objects["changerequests"],
                 rounds=self._rounds,
                 approvals=self._approvals,
+                rejections=self._rejections,
                 queues=self._queues,
                 namespaces=self._objects["namespaces"],
                 web_ui=self._web_ui,
@@ -171,6 +174,8 @@ class ClusterCache:
                 self._queues.add(parsed)
             case Approval():
                 _add_to_index(self._approvals, parsed.change_request, parsed)
+                if parsed.verdict is ReviewerVerdict.REJECT:
+                    _add_to_index(self._rejections, parsed.change_request, parsed)
             case _:
                 pass
         self._objects[plural][name] = parsed
@@ -194,6 +199,8 @@ class ClusterCache:
                 self._queues.remove(request)
             case Approval() as approval:
                 _remove_from_index(self._approvals, approval.change_request, name)
+                if approval.verdict is ReviewerVerdict.REJECT:
+                    _remove_from_index(self._rejections, approval.change_request, name)
             case _:
                 pass
 

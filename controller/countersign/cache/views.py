@@ -60,6 +60,8 @@ class LiveReadQuery:
 
     requests: tuple[str, ...] = ()
     """The names of the change requests to read, with their approvals."""
+    new_rejections: bool = False
+    """Whether to read the rejections that the cache lacks, with their change requests."""
     namespace: str = ""
     losses: tuple[Target, ...] = ()
     """The targets whose losses to count."""
@@ -87,6 +89,7 @@ class LiveReadQuery:
         """
         return LiveReadQuery(
             requests=tuple(dict.fromkeys((*self.requests, *other.requests))),
+            new_rejections=self.new_rejections or other.new_rejections,
             namespace=other.namespace,
             requester=self.requester or other.requester,
             losses=tuple(dict.fromkeys((*self.losses, *other.losses))),
@@ -101,6 +104,7 @@ class LiveReadQuery:
         """Whether the result of this query also contains everything that the other one asks for."""
         return (
             set(other.requests) <= set(self.requests)
+            and (self.new_rejections or not other.new_rejections)
             and set(other.losses) <= set(self.losses)
             and other.namespace == self.namespace
             and other.requester in ("", self.requester)

@@ -9,7 +9,7 @@ from datetime import timedelta
 from typing import Final
 
 from countersign.api.finalizers import describe_finalizers
-from countersign.api.helm import explain_how_to_finish_pruning, read_release
+from countersign.api.helm import read_release
 from countersign.api.names import GROUP, PERSON_PREFIX
 from countersign.api.protected_kinds import CREATOR_TRACKED_KINDS, NAMESPACES, PVCS, RUNNING_KINDS
 from countersign.api.types import ChangeRequest, Mode
@@ -36,9 +36,7 @@ _SCALE_TO_ZERO_HINT: Final = (
 )
 # The hint does not suggest applying the manifest again, because that would overwrite later changes,
 # such as a rotated password.
-_APPLIED_FILE_HINT: Final = "If your command has already deleted other objects, do not recreate them: ask the person you work for to undo that."
-_HALF_UNINSTALLED_HINT: Final = "If you ran helm uninstall, it may have deleted other objects. Do not delete Helm's release Secrets: ask the person you work for to undo the uninstall."
-NOTHING_UNINSTALLED: Final = "helm uninstall deletes nothing until it may delete the whole release."
+_ALREADY_DELETED_HINT: Final = "If your command has already deleted other objects, do not recreate them: ask the person you work for to undo that."
 
 
 @dataclass(frozen=True, slots=True)
@@ -49,8 +47,8 @@ class DenialAdvice:
     """The same command has probably just been denied for another object."""
     sentences: tuple[str, ...] = ()
     """Hints for an agent or a machine. Empty ones are skipped."""
-    helm: tuple[str, ...] = ()
-    """Warnings for an agent or a machine that deletes an object of a Helm release."""
+    for_helm: str = ""
+    """The hint for deleting an object of a Helm release. Helm shows only warnings."""
     can_confirm: bool = False
     """The environments would accept a person's own confirmation of this change."""
     in_place: bool = False
@@ -74,7 +72,7 @@ def build_advice(request: Request, pending: ChangeRequest, facts: DecisionFacts)
     if is_scale_to_zero(request) and can_update:
         hint = _SCALE_TO_ZERO_HINT
     elif deletes and _LAST_APPLIED_ANNOTATION in change.annotations:
-        hint = _APPLIED_FILE_HINT
+        hint = _ALREADY_DELETED_HINT
     earlier = _find_requests_from_same_command(pending, facts)
     # If one command deletes several workloads, suggest updating in place only for the first.
     is_first_workload = change.kind in _WORKLOADS and not any(
@@ -83,7 +81,7 @@ def build_advice(request: Request, pending: ChangeRequest, facts: DecisionFacts)
     return DenialAdvice(
         is_repeat=bool(earlier),
         sentences=(_explain_why_not_own_work(change, facts), hint),
-        helm=_build_helm_warnings(change, pending) if deletes else (),
+        for_helm=_ALREADY_DELETED_HINT if deletes and read_release(change.annotations) else "",
         can_confirm=can_confirm,
         in_place=deletes and is_first_workload and can_update,
     )
@@ -134,23 +132,3 @@ def _find_requests_from_same_command(
         and each.meta.created is not None
         and facts.now - each.meta.created <= _SAME_COMMAND_WINDOW
     ]
-
-
-def _build_helm_warnings(deletion: Deletion, pending: ChangeRequest) -> tuple[str, ...]:
-    """The warnings for a denied deletion, if the target belongs to a Helm release.
-
-    Unless the request says so, the webhook cannot tell which command was run. So each warning names
-    the one that it is for.
-    """
-    if pending.uninstallation:
-        return (NOTHING_UNINSTALLED,)
-    if not read_release(deletion.annotations):
-        return ()
-    return (_HALF_UNINSTALLED_HINT, *build_pruning_warnings(deletion))
-
-
-def build_pruning_warnings(deletion: Deletion) -> tuple[str, ...]:
-    """How to finish a Helm upgrade that was denied this deletion, if the target is a release's."""
-    target = deletion.target
-    advice = explain_how_to_finish_pruning(str(target.kind), target.namespace, target.name)
-    return (advice,) if advice and read_release(deletion.annotations) else ()

@@ -3,7 +3,8 @@
 An agent's change request blocks it while it is pending, and for some time after it was rejected or
 withdrawn (docs/reference/decision-rules.md, Follow-up denials). Most blocks only keep it from
 destroying what others created (follow_up.py). A *stop* denies all its writes there. That is the
-block of a request to delete the namespace or to uninstall a Helm release, and of any rejection.
+block of a request to delete the namespace, and of any rejection. A request to uninstall a Helm
+release stops only the writes to that release.
 
 Blocks guide well-behaved agents, and are no security boundary. They are therefore decided from the
 cache, and nothing here ever allows a protected change.
@@ -29,7 +30,9 @@ from countersign.decision.quorum import (
     RequestState,
     evaluate_change_request,
     find_later_round,
+    get_own_rejection,
 )
+from countersign.decision.rejections import is_withdrawn_by_sponsor
 from countersign.decision.request import Operation, Request
 from countersign.decision.snapshot import Snapshot
 from countersign.decision.write_access import is_write_in_namespace
@@ -49,6 +52,14 @@ class Block:
     """None while the request is pending."""
     rejected: bool = False
 
+    @property
+    def only_release(self) -> str:
+        """The Helm release to which the stop is limited, or "" if it covers the whole namespace."""
+        mark = self.request.uninstallation
+        if mark is None or self.rejected or self.request.deletes_namespace:
+            return ""
+        return mark.release
+
 
 def list_blocks(
     agent: Agent,
@@ -63,7 +74,7 @@ def list_blocks(
     Each write of an agent asks for its stops, so those are found without evaluating other requests.
     """
     for request in _list_recent_requests(agent, snapshot, now):
-        may_be_rejected = request.meta.name in snapshot.approvals or request.uninstallation
+        may_be_rejected = request.meta.name in snapshot.rejections
         for namespace, stops_while_pending in _list_namespaces_of_request(request).items():
             if request.executed or only_namespace not in ("", namespace):
                 continue
@@ -72,7 +83,7 @@ def list_blocks(
             if not _is_still_relevant(request, namespace, snapshot):
                 continue
             state = _evaluate(request, snapshot, now)
-            rejected = state.tally.rejection is not None
+            rejected = get_own_rejection(request, state) is not None
             is_stop = stops_while_pending or rejected
             is_pending = state.phase is RequestPhase.PENDING and not request.expiry_reason
             until = None if is_pending else _find_end_of_block(request, state, snapshot, now)
@@ -95,13 +106,12 @@ def _find_end_of_block(
 
     A rejection and the agent's own withdrawal block for `_BLOCK_DURATION`, unless a sponsor
     withdraws the request. The act's next round replaces a withdrawal at once, but a rejection only
-    when it is approved.
+    when it is approved. A request that has ended with another one does not block.
     """
-    for each in (request, *snapshot.queues.list_companions(request)):
-        if each.withdrawn_by not in ("", each.requester.username):
-            return now
+    if is_withdrawn_by_sponsor(request, snapshot):
+        return now
     later = find_later_round(request, snapshot)
-    if rejection := state.tally.rejection:
+    if rejection := get_own_rejection(request, state):
         if later and _was_approved(_evaluate(later, snapshot, now)):
             return now
         return (rejection.meta.created or now) + _BLOCK_DURATION
@@ -121,7 +131,7 @@ def find_stop(
     """The stop that denies this write, if any."""
     for namespace in _list_namespaces_of_write(write):
         stops = list_blocks(agent, snapshot, now, only_namespace=namespace, only_stops=True)
-        stop = next((each for each in stops if not _spares(each, write, begun_release)), None)
+        stop = next((each for each in stops if _denies(each, write, begun_release)), None)
         if stop and not _is_freed_by_approval(write, namespace, agent, snapshot, now):
             return stop
     return None
@@ -139,7 +149,7 @@ def find_blocks_by_namespace(
     """For each namespace, the first block that denies this write if it destroys something there."""
     blocks: dict[str, Block] = {}
     for block in list_blocks(agent, snapshot, now, only_namespace=only_namespace):
-        if not _spares(block, write, begun_release):
+        if not _spares(block, begun_release):
             blocks.setdefault(block.namespace, block)
     return {
         namespace: block
@@ -160,19 +170,27 @@ def _list_namespaces_of_write(write: Request) -> Iterator[str]:
             yield home
 
 
-def _spares(block: Block, write: Request, begun_release: str) -> bool:
-    """Whether the block lets a write pass, without which Helm would leave a release broken.
-
-    `begun_release` is the release of an allowed uninstallation to which the write belongs, or "".
-    This replica's cache may still show its requests as pending.
-    """
-    mark = block.request.uninstallation
-    if begun_release:
-        is_own_request = mark is not None and mark.release == begun_release
-        return is_own_request or block.namespace == get_release_namespace(begun_release)
-    if mark is None or block.rejected or block.request.deletes_namespace:
+def _denies(stop: Block, write: Request, begun_release: str) -> bool:
+    if _spares(stop, begun_release):
         return False
-    return helm.recreates_hook_in_use(write, mark.release)
+    release = stop.only_release
+    if not release or helm.find_release(write) == release:
+        return True
+    # A hook does not name its release, so it counts for each release in the namespace.
+    return helm.creates_delete_hook(write) and not helm.recreates_hook_in_use(write, release)
+
+
+def _spares(block: Block, begun_release: str) -> bool:
+    """Whether the block lets an allowed uninstallation finish, which would otherwise break a release.
+
+    `begun_release` is that of the uninstallation to which the write belongs, or "". This replica's
+    cache may still show its requests as pending.
+    """
+    if not begun_release:
+        return False
+    mark = block.request.uninstallation
+    is_own_request = mark is not None and mark.release == begun_release
+    return is_own_request or block.namespace == get_release_namespace(begun_release)
 
 
 def _is_freed_by_approval(

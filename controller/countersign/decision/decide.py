@@ -9,6 +9,7 @@ from dataclasses import dataclass, field, replace
 from datetime import datetime, timedelta
 from typing import Final, assert_never
 
+from countersign.api.overlap import Reach, find_reach
 from countersign.api.protected_kinds import get_fixed_losses
 from countersign.api.types import (
     Change,
@@ -40,7 +41,14 @@ from countersign.decision.emergency import get_active_lockdown, is_break_glass_a
 from countersign.decision.identify import Actor, Agent, Human, Machine
 from countersign.decision.open_requests import find_current_environments
 from countersign.decision.own_work import OwnWorkCheck
-from countersign.decision.quorum import RequestPhase, RequestState, evaluate_change_request
+from countersign.decision.queues import build_requester_queue_key
+from countersign.decision.quorum import (
+    RequestPhase,
+    RequestState,
+    evaluate_change_request,
+    get_own_rejection,
+)
+from countersign.decision.rejections import find_rejection_in_cool_off, is_withdrawn_by_sponsor
 from countersign.decision.request import Operation, UserInfo
 from countersign.decision.response import Reason
 from countersign.decision.snapshot import Snapshot
@@ -84,7 +92,7 @@ class DecisionFacts:
     snapshot: Snapshot
     now: datetime
     cool_off: timedelta
-    """How long after a rejection the same act cannot be requested again."""
+    """How long after a rejection its act, and any that destroys its object, cannot be requested."""
     applicable: ApplicableEnvironments
     namespace: Namespace | None = None
     """The namespace that contains the target. None for a cluster-scoped target."""
@@ -108,6 +116,12 @@ class DecisionFacts:
     @property
     def is_scale_to_zero(self) -> bool:
         return isinstance(self.change, Deletion) and self.change.scale_to_zero is not None
+
+    @property
+    def reach(self) -> Reach:
+        """What the change would destroy, as far as its losses are counted."""
+        losses = get_losses(self) or Losses()
+        return find_reach(get_change_operation(self.change), self.change.target, losses.dependents)
 
     @property
     def workload_deletion(self) -> Act | None:
@@ -240,7 +254,29 @@ def _is_own_work(environment: ProtectedEnvironment, facts: DecisionFacts) -> boo
         losses=facts.losses.get(facts.change.target),
         snapshot=facts.snapshot,
     )
-    return check.passes_in(environment)
+    return check.passes_in(environment) and not _has_agent_asked_for_it(facts)
+
+
+def _has_agent_asked_for_it(facts: DecisionFacts) -> bool:
+    """Whether the change would destroy an object for which the agent has an unexpired request.
+
+    Otherwise the agent could turn that object into own work, as by unmounting a PVC. This is only
+    checked after the live read, which also finds the other reasons that a denial names.
+    """
+    snapshot = facts.snapshot
+    if not (isinstance(facts.who, Agent) and snapshot.is_live):
+        return False
+    queued = snapshot.queues.list_unexpired(build_requester_queue_key(facts.who.key), facts.now)
+    rounds = snapshot.rounds.get(facts.act.digest, ())  # Unlike the queue, these are read live.
+    reach = facts.reach
+    for request in (*queued, *rounds):
+        asked_at = request.meta.created
+        is_for_earlier_object = asked_at and facts.created and asked_at < facts.created
+        if request.executed or facts.now >= request.expires_at or is_for_earlier_object:
+            continue
+        if reach.contains(request.reach) and not is_withdrawn_by_sponsor(request, snapshot):
+            return True
+    return False
 
 
 def _evaluate_current_round(facts: DecisionFacts, environments: Environments) -> _Round | None:
@@ -278,6 +314,12 @@ def _deny(facts: DecisionFacts, environments: Environments, current: _Round | No
     """Choose the kind of denial for a change that lacks approval."""
     if isinstance(facts.change, ConfigResourceWrite) and facts.change.generated:
         return Forbidden(environments, sentence=_GENERATED_NAME)
+    if rejection := find_rejection_in_cool_off(
+        facts.reach, facts.who.key, facts.cool_off, facts.snapshot, facts.now
+    ):
+        state = evaluate_change_request(rejection.request, facts.snapshot, facts.now)
+        until = rejection.at + facts.cool_off
+        return Rejected(environments, change_request=rejection.request, state=state, until=until)
     if current is None:
         return NeedsChangeRequest(environments)
     request = current.request
@@ -292,11 +334,8 @@ def _deny(facts: DecisionFacts, environments: Environments, current: _Round | No
         case RequestPhase.ENDED:
             return NeedsChangeRequest(environments, request, state)
         case RequestPhase.REJECTED:
-            until = _compute_end_of_cool_off(state, facts.cool_off)
-            if request.uninstallation and state.tally.rejection is None:
-                # The rejected companion may be cleaned up first. No cool-off ends later than this.
-                until = request.expires_at + facts.cool_off
-            if until is not None and facts.now >= until:
+            until = _compute_end_of_cool_off(request, state, facts)
+            if facts.now >= until:
                 return NeedsChangeRequest(environments, request, state)
             return Rejected(environments, change_request=request, state=state, until=until)
 
@@ -310,11 +349,16 @@ def _is_shown_as_approved(request: ChangeRequest, facts: DecisionFacts) -> bool:
     return state.phase is RequestPhase.USABLE
 
 
-def _compute_end_of_cool_off(state: RequestState, cool_off: timedelta) -> datetime | None:
-    rejection = state.tally.rejection
-    if rejection is None or rejection.meta.created is None:
-        return None
-    return rejection.meta.created + cool_off
+def _compute_end_of_cool_off(
+    request: ChangeRequest, state: RequestState, facts: DecisionFacts
+) -> datetime:
+    """That is now for a request that has ended with another one."""
+    if state.tally.rejection is None:
+        # The cache lacks the rejection that the status reports. No cool-off ends later than this.
+        return request.expires_at + facts.cool_off
+    if rejection := get_own_rejection(request, state):
+        return (rejection.meta.created or facts.now) + facts.cool_off
+    return facts.now
 
 
 def find_environments_requiring_approval(

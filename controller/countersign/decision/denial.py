@@ -36,7 +36,6 @@ from countersign.api.types import ChangeRequest, Lockdown, Target
 from countersign.api.usernames import omit_short_names
 from countersign.decision.advice import (
     NO_ADVICE,
-    NOTHING_UNINSTALLED,
     UPDATE_IN_PLACE,
     DenialAdvice,
 )
@@ -44,6 +43,7 @@ from countersign.decision.blocks import Block
 from countersign.decision.identify import Actor, Agent, Human, Machine, is_shared_agent
 from countersign.decision.limits import ReachedLimit
 from countersign.decision.quorum import ApprovalTally, RequestState
+from countersign.decision.rejections import Rejection
 from countersign.decision.response import AdmissionAnswer, Reason
 from countersign.kube.times import format_time
 from countersign.kube.words import format_truncated_list
@@ -168,7 +168,7 @@ class _PendingDenial:
         # Long warnings are truncated (http/admission_review.py), so the command in this one has the
         # placeholder NAME instead of the name.
         gist = f"countersign: {self._opening} {report} {_format_wait_instruction('NAME')}"
-        return self._drop_warnings_unless_helm(answer, gist)
+        return self._drop_warnings_unless_helm(answer, gist, f"countersign: {self.advice.for_helm}")
 
     def build_for_confirmer(self, confirmer: str) -> AdmissionAnswer:
         name = self.request.meta.name
@@ -265,26 +265,22 @@ class _PendingDenial:
         causes = _build_causes("Pending", self.request.meta.name, needs_human=True)
         return _build_denial(Reason.PENDING, causes, *lines)
 
-    def _drop_warnings_unless_helm(self, answer: AdmissionAnswer, *gist: str) -> AdmissionAnswer:
-        """Warn with `gist` and the Helm hints if there are such hints, and otherwise not at all.
-
-        `helm uninstall` shows only warnings. Other tools show the message, which `gist` repeats.
-        """
-        if not self.advice.helm:
-            return replace(answer, warnings=())
-        helm = (f"countersign: {each}" for each in self.advice.helm)
-        return replace(answer, warnings=(*gist, *helm))
+    def _drop_warnings_unless_helm(
+        self, answer: AdmissionAnswer, *warnings: str
+    ) -> AdmissionAnswer:
+        """Helm shows only warnings. Other tools show the message, which the warnings repeat."""
+        return replace(answer, warnings=warnings if self.advice.for_helm else ())
 
 
 def deny_rejected_request(
     context: DenialContext,
     request: ChangeRequest,
     why: str,
-    until: datetime | None,
+    until: datetime,
     *,
     was_access_open: bool = False,
 ) -> AdmissionAnswer:
-    """Builds the denial of a change that a reviewer has rejected.
+    """Builds the denial of a change that a reviewer has rejected, or that includes a rejected one.
 
     `why` says who rejected the change request, and `until` is the end of the cool-off.
     """
@@ -295,9 +291,7 @@ def deny_rejected_request(
     else:
         stop = "Stop"
         condition = ", if the person you work for wants that"
-    again = ""
-    if until:
-        again = f" You may request it again after {format_time(until)}{condition}."
+    again = f"You may request it again after {format_time(until)}{condition}."
     because = ": the reviewer rejected the change itself"
     result = "The change was rejected"
     if was_access_open:
@@ -307,21 +301,16 @@ def deny_rejected_request(
         Reason.REJECTED,
         _build_causes("Rejected", name, needs_human=True),
         f"REJECTED BY A HUMAN: {name}. {stop} here, and tell the person you work for. {context.not_done_message}.",
-        f"{why}.{again} Do not try a workaround{because}.",
+        f"{why}. {again} Do not try a workaround{because}.",
         f"{result}. To read the reviewer's comment: kubectl get {_RESOURCE} {name} -o jsonpath='{{.status.message}}'",
     )
 
 
-def deny_workaround_after_denial(
-    block: Block,
-    verb: str,
-    attempted: Target,
-    helm_warnings: Sequence[str] = (),
-) -> AdmissionAnswer:
+def deny_workaround_after_denial(block: Block, verb: str, attempted: Target) -> AdmissionAnswer:
     """The follow-up denial (decision/follow_up.py).
 
     `verb` is what the agent has tried: the result of `follow_up.get_destructive_verb`, or "evict".
-    The first warning does not name `attempted`, so that kubectl prints it only once for a command
+    The warning does not name `attempted`, so that kubectl prints it only once for a command
     with many objects.
     """
     namespace = block.namespace
@@ -331,22 +320,23 @@ def deny_workaround_after_denial(
     if attempted.namespace != namespace:
         why = f", because the node runs pods of {namespace}"
     not_done = f"{_NOT_DONE_BY_VERB[verb]}: {_format_kind_and_name(attempted)}{why}"
-    return _build_follow_up_denial(block, not_done, rule, helm_warnings)
+    return _build_follow_up_denial(block, not_done, rule)
 
 
 def deny_while_stopped(context: DenialContext, stop: Block) -> AdmissionAnswer:
     """The denial of any write by an agent that is stopped (decision/blocks.py)."""
     rule = f"you may change nothing in the namespace {stop.namespace}"
+    if stop.only_release:
+        rule = f"you may not change the Helm release {stop.only_release}, or create delete hooks"
     return _build_follow_up_denial(stop, context.not_done_message, rule)
 
 
-def _build_follow_up_denial(
-    block: Block, not_done: str, rule: str, helm_warnings: Sequence[str] = ()
-) -> AdmissionAnswer:
+def _build_follow_up_denial(block: Block, not_done: str, rule: str) -> AdmissionAnswer:
     name = block.request.meta.name
     if block.until is None:
         outcome = "Pending"
-        words = sentences.AWAITS_APPROVAL
+        # With the words of an own request, agents would give this task's reason to that request.
+        words = "BLOCKED BY ANOTHER REQUEST"
         period = "While that request is pending"
     else:
         outcome = "Rejected" if block.rejected else "Refused"
@@ -361,9 +351,7 @@ def _build_follow_up_denial(
         f"Stop, and tell the person you work for. Your sponsor ({sponsors}) can end this by withdrawing the request.",
     )
     gist = f"{words}: {name}. Stop and tell the person you work for. For now, {rule}."
-    return replace(
-        answer, warnings=tuple(f"countersign: {each}" for each in (gist, *helm_warnings))
-    )
+    return replace(answer, warnings=(f"countersign: {gist}",))
 
 
 def deny_uninstallation(
@@ -379,15 +367,11 @@ def deny_uninstallation(
     if first.reason is Reason.PENDING:
         opening = f"{sentences.AWAITS_APPROVAL}: {get_change_request_name(first)}."
         lines = [f"{opening} {_REPORT_NAME_ADVICE} {_format_wait_instruction('NAME')}"]
-    lines.append(f'Not uninstalled: Helm release "{release}". {NOTHING_UNINSTALLED}')
+    lines.append(f'Not uninstalled: Helm release "{release}". Its objects stay.')
     if status.startswith("pending-"):
         lines.append(
             "The release stays pending, which blocks its next upgrade. Tell the person you work for that it must be uninstalled or rolled back."
         )
-    waiting = {get_change_request_name(each) for each in obstacles if each.reason is Reason.PENDING}
-    if waiting:
-        names = format_truncated_list(sorted(waiting), _MAX_NAMES_LISTED)
-        lines.append(f"It waits for: {names}")
     warnings = tuple(f"countersign: {line}" for line in lines)
     return replace(first, message="\n".join(lines), warnings=warnings)
 
@@ -406,6 +390,16 @@ def deny_rest_of_uninstallation(
         f"{context.not_done_message}. Until {format_time(until)}, that counts as a part of the denied uninstallation.",
     )
     return replace(answer, warnings=())
+
+
+def deny_rejected_uninstallation(rejection: Rejection, until: datetime) -> AdmissionAnswer:
+    """An obstacle for `deny_uninstallation`: the release, or a part of it, is in its cool-off."""
+    name = rejection.request.meta.name
+    return _build_denial(
+        Reason.REJECTED,
+        _build_causes("Rejected", name, needs_human=True),
+        f"REJECTED BY A HUMAN: {name}. Stop here, and tell the person you work for. You may request it again after {format_time(until)}.",
+    )
 
 
 def deny_uninstallation_without_permission(verb: str, target: Target) -> AdmissionAnswer:

@@ -31,17 +31,26 @@ def get_hook_events(request: Request) -> set[str]:
     return {event.strip() for event in listed.lower().split(",")} - {""}
 
 
+def is_kept(request: Request) -> bool:
+    """Whether the object has a resource policy, with which Helm does not uninstall it."""
+    return helm.KEEP_ANNOTATION in _get_annotations(request)
+
+
+def creates_delete_hook(request: Request) -> bool:
+    is_delete_hook = not helm.DELETE_EVENTS.isdisjoint(get_hook_events(request))
+    return is_delete_hook and request.operation is Operation.CREATE
+
+
 def recreates_hook_in_use(request: Request, release: str) -> bool:
     """Whether it creates a passive delete hook that also serves another event.
 
     Helm has just deleted the old one, before it could learn that the uninstallation is denied.
     """
-    events = get_hook_events(request)
     return (
-        request.operation is Operation.CREATE
+        creates_delete_hook(request)
         and str(request.kind) in helm.PASSIVE_HOOK_KINDS
         and request.namespace == helm.get_release_namespace(release)
-        and bool(events & helm.DELETE_EVENTS and events - helm.DELETE_EVENTS)
+        and bool(get_hook_events(request) - helm.DELETE_EVENTS)
     )
 
 

@@ -22,6 +22,7 @@ from countersign.decision.quorum import (
     RequestState,
     evaluate_change_request,
     find_later_round,
+    get_own_rejection,
 )
 from countersign.decision.request import UserInfo
 from countersign.decision.snapshot import Snapshot
@@ -89,9 +90,12 @@ def validate_new_approval(
     elif not is_key_type_accepted(approvers.environments, is_hardware_key=vote.hardware):
         raise build_hardware_key_error(vote)
 
-    # 6. The change request must still be open.
+    # 6. The change request must still be open. But a reviewer who rejects several requests at once
+    # may just have ended this one through another.
     state = evaluate_change_request(request, snapshot, now, environments=environments, seen=seen)
-    _check_still_open(request, state, snapshot)
+    has_ended_with_another = state.tally.rejection and not get_own_rejection(request, state)
+    if not (has_ended_with_another and approval.verdict is ReviewerVerdict.REJECT):
+        _check_still_open(request, state, snapshot)
 
     # 7. An approval must come from a person who has not been counted yet.
     if approval.verdict is ReviewerVerdict.APPROVE:

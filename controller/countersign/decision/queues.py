@@ -12,6 +12,7 @@ from datetime import datetime
 from operator import attrgetter
 from typing import Final
 
+from countersign.api.helm import Uninstallation
 from countersign.api.types import ChangeRequest, Requester
 
 type QueueKey = tuple[str, ...]
@@ -40,8 +41,12 @@ def list_queue_keys(requester: Requester) -> tuple[QueueKey, ...]:
 def _list_queues_of(request: ChangeRequest) -> tuple[QueueKey, ...]:
     queues = list_queue_keys(request.requester)
     if request.uninstallation:
-        return (*queues, ("uninstallation", *request.uninstallation))
+        return (*queues, _build_uninstallation_queue_key(request.uninstallation))
     return queues
+
+
+def _build_uninstallation_queue_key(uninstallation: Uninstallation) -> QueueKey:
+    return ("uninstallation", uninstallation.release, uninstallation.attempt)
 
 
 class RequestQueues:
@@ -70,9 +75,12 @@ class RequestQueues:
         entries = self._queues.get(queue, [])
         return entries[bisect_right(entries, now, key=_EXPIRY) :]
 
-    def list_companions(self, request: ChangeRequest) -> list[ChangeRequest]:
-        """The other change requests of the same Helm uninstallation."""
+    def list_uninstallation(self, uninstallation: Uninstallation) -> list[ChangeRequest]:
+        return list(self._queues.get(_build_uninstallation_queue_key(uninstallation), ()))
+
+    def list_job(self, request: ChangeRequest) -> list[ChangeRequest]:
+        """The request, followed by the others of its Helm uninstallation. A job ends as a whole."""
         if request.uninstallation is None:
-            return []
-        entries = self._queues.get(("uninstallation", *request.uninstallation), [])
-        return [each for each in entries if each.meta.name != request.meta.name]
+            return [request]
+        entries = self.list_uninstallation(request.uninstallation)
+        return [request, *(each for each in entries if each.meta.name != request.meta.name)]

@@ -6,7 +6,8 @@ The rule uses the current keys, reviewers, sponsors and environments. It also us
 `sponsors`, `environments` and `losses` as recorded in the request
 (docs/reference/decision-rules.md, Counting approvals).
 
-The requests of one Helm uninstallation are *companions*: a rejection or withdrawal ends them all.
+A rejection also ends overlapping requests (rejections.py). A withdrawal ends all requests of the
+same Helm uninstallation.
 """
 
 from collections.abc import Iterable, Mapping, Sequence
@@ -42,13 +43,13 @@ from countersign.decision.identify import (
     is_shared_agent,
 )
 from countersign.decision.observation import NOTHING_SEEN, TargetObservation
-from countersign.decision.registration import was_approved
+from countersign.decision.rejections import find_overlapping_rejection, find_own_rejection
 from countersign.decision.request import Operation
 from countersign.decision.snapshot import Snapshot
 from countersign.decision.votes import (
     ApprovalRefused,
     Vote,
-    compute_rejection_digest,
+    get_creation_order,
 )
 from countersign.kube.durations import render_duration
 from countersign.kube.times import format_time
@@ -94,7 +95,7 @@ class ApprovalTally:
     invalid: Mapping[str, str]
     """Why an approval or rejection does not count, by its name. Only those that were checked."""
     rejection: Approval | None
-    """That of the request, or else of a companion."""
+    """That of the request, or else of one that overlaps it."""
     eligible: tuple[str, ...]
     """The Reviewers who may approve and have a key, including those who have approved."""
     remaining_reviewers: tuple[str, ...]
@@ -210,7 +211,7 @@ def determine_state(
     The status can end a request, but never approve one (invariant 24).
     """
     # This comes first, since a rejection may have been too late to stop the change.
-    if seen.done and (tally.quorum_at or was_approved(request, snapshot)):
+    if seen.done and (tally.quorum_at or request.approved):
         return RequestState(RequestPhase.ENDED, tally, "the change was made", Cause.EXECUTED)
     if tally.rejection is not None:
         was_open = request.target.is_write_access and tally.quorum_at is not None
@@ -238,7 +239,7 @@ def _find_end(
     """Why a request that nobody has rejected has ended, if it has."""
     if seen.gone:
         return _End(Cause.TARGET_DELETED, "its target object was deleted")
-    for each in (request, *snapshot.queues.list_companions(request)):
+    for each in snapshot.queues.list_job(request):
         if each.withdrawn_by:
             why = f"it was withdrawn by {each.withdrawn_by}"
             return _End(Cause.WITHDRAWN, why + describe_companion(request, each.meta.name))
@@ -263,6 +264,14 @@ def _find_end(
     if seen.why_not_needed and (request.target.is_write_access or not tally.quorum_at):
         return _End(Cause.NOT_NEEDED, f"approval is no longer needed: {seen.why_not_needed}")
     return _TARGET_CHANGED if seen.changed else None
+
+
+def get_own_rejection(request: ChangeRequest, state: RequestState) -> Approval | None:
+    """None if it has ended with another request. The cool-off and the stop are then that one's."""
+    rejection = state.tally.rejection
+    if rejection and rejection.change_request == request.meta.name:
+        return rejection
+    return None
 
 
 def describe_companion(request: ChangeRequest, ended_name: str) -> str:
@@ -329,11 +338,13 @@ def count_approvals(
 ) -> ApprovalTally:
     """Count the Approvals of a change request. See `evaluate_change_request` for the arguments."""
     approvers = find_approvers(request, snapshot, environments, who)
-    approvals = sorted(snapshot.approvals.get(request.meta.name, ()), key=_get_creation_order)
+    approvals = sorted(snapshot.approvals.get(request.meta.name, ()), key=get_creation_order)
 
     # 1. Verify the rejections and the approvals.
-    rejection, invalid_rejections = _find_rejection(approvals, approvers, now)
-    rejection = rejection or _find_rejection_of_companion(request, snapshot, now)
+    rejection, invalid_rejections = find_own_rejection(
+        request, snapshot, now, approvers.environments
+    )
+    rejection = rejection or find_overlapping_rejection(request, snapshot, now)
     votes, invalid_approvals = _collect_votes(approvals[:MAX_APPROVALS], approvers, now)
 
     # 2. Each environment needs its own quorum. The total never falls below `request.required`,
@@ -380,47 +391,6 @@ def count_approvals(
         confirmation=confirmation,
         why_extra_approval=why_extra,
     )
-
-
-def _find_rejection(
-    approvals: Sequence[Approval], approvers: Approvers, now: datetime
-) -> tuple[Approval | None, dict[str, str]]:
-    """The first rejection that counts, and why those before it do not.
-
-    The webhook may not have seen a rejection (policies/revocations.py), so it is verified here. But
-    once the webhook has noted it on the change request, or the operator has marked it as counted,
-    it stays valid, whatever happens to the reviewer's keys.
-    """
-    request = approvers.request
-    invalid: dict[str, str] = {}
-    for approval in approvals:
-        if approval.verdict is not ReviewerVerdict.REJECT:
-            continue
-        if approval.counted or compute_rejection_digest(approval) == request.verified_rejection:
-            return approval, invalid
-        # Unlike `approvers`, these are found without the person or agent who is retrying now. So
-        # a rejection also holds if its reviewer is that person, or that agent's sponsor.
-        rejecters = find_approvers(request, approvers.snapshot, approvers.environments)
-        try:
-            rejecters.verify(approval, now)
-        except ApprovalRefused as error:
-            invalid[approval.meta.name] = str(error)
-        else:
-            return approval, invalid
-    return None, invalid
-
-
-def _find_rejection_of_companion(
-    request: ChangeRequest, snapshot: Snapshot, now: datetime
-) -> Approval | None:
-    for companion in snapshot.queues.list_companions(request):
-        approvals = snapshot.approvals.get(companion.meta.name, ())
-        if any(each.verdict is ReviewerVerdict.REJECT for each in approvals):
-            approvers = find_approvers(companion, snapshot, ())
-            rejection, _ = _find_rejection(approvals, approvers, now)
-            if rejection:
-                return rejection
-    return None
 
 
 def _collect_votes(
@@ -609,10 +579,3 @@ def _describe_shorter_access(
     if use_within < MAX_ACCESS:
         return f"for only {render_duration(use_within)}"
     return ""
-
-
-def _get_creation_order(approval: Approval) -> tuple[float, str]:
-    """A sort key. An Approval that is not stored yet comes last."""
-    if approval.meta.created is None:
-        return float("inf"), approval.meta.name
-    return approval.meta.created.timestamp(), approval.meta.name

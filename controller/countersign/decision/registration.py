@@ -27,14 +27,16 @@ def do_new_reviewers_need_approval(snapshot: Snapshot, now: datetime) -> bool:
     default = snapshot.default_environment
     if default is None or default.registration is Registration.CLOSED:
         return True
-    return any(was_approved(request, snapshot) for request in snapshot.requests.values()) and all(
+    return any(
+        has_enough_approvers(request, snapshot) for request in snapshot.requests.values()
+    ) and all(
         len(list_available_approvers(environment, snapshot, now)) > environment.approvals.required
         for environment in snapshot.environments.values()
     )
 
 
-def was_approved(request: ChangeRequest, snapshot: Snapshot) -> bool:
-    """Whether enough reviewers have ever approved the change request.
+def has_enough_approvers(request: ChangeRequest, snapshot: Snapshot) -> bool:
+    """Whether as many reviewers have ever approved the request as it requires, of whatever team.
 
     Their keys may have changed since, but each Approval was verified when it was created.
     """

@@ -5,8 +5,10 @@ A snapshot shares its mappings with the cache, instead of copying them (cache/st
 
 from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
+from itertools import chain
 
 from countersign.api.names import ALL_AGENTS, DEFAULT_ENVIRONMENT, LABEL_ACCOUNTS
+from countersign.api.outcomes import ReviewerVerdict
 from countersign.api.types import (
     AgentIdentity,
     Approval,
@@ -82,6 +84,8 @@ class Snapshot:
     """The change requests of each act, by the act's digest."""
     approvals: Mapping[str, Sequence[Approval]] = field(default_factory=dict)
     """The Approvals, valid or not, by the name of their change request."""
+    rejections: Mapping[str, Sequence[Approval]] = field(default_factory=dict)
+    """Those of `approvals` that reject. A request without one has no entry."""
     queues: RequestQueues = field(default_factory=RequestQueues)
     """The change requests, indexed by requester and by AgentIdentity."""
     namespaces: Mapping[str, Namespace] = field(default_factory=dict)
@@ -128,3 +132,12 @@ class Snapshot:
         if namespace is None or name == self.own_namespace or name.startswith("kube-"):
             return False
         return namespace.labels.get(LABEL_ACCOUNTS) == ALL_AGENTS
+
+
+def select_rejections(approvals: Mapping[str, Sequence[Approval]]) -> dict[str, list[Approval]]:
+    """Builds `Snapshot.rejections` from `Snapshot.approvals`."""
+    rejections: dict[str, list[Approval]] = {}
+    for approval in chain.from_iterable(approvals.values()):
+        if approval.verdict is ReviewerVerdict.REJECT:
+            rejections.setdefault(approval.change_request, []).append(approval)
+    return rejections

@@ -60,13 +60,13 @@ class LockedDown(DenyVerdict):
 
 @dataclass(frozen=True, slots=True, kw_only=True)
 class Rejected(DenyVerdict):
-    """A reviewer has rejected the change, and the cool-off has not passed."""
+    """A reviewer has rejected the change or a part of it, and the cool-off has not passed."""
 
     reason: Reason = field(default=Reason.REJECTED, init=False)
     change_request: ChangeRequest
     state: RequestState
-    until: datetime | None
-    """The end of the cool-off. None if the time of the rejection is unknown: then it never ends."""
+    until: datetime
+    """The end of the cool-off."""
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

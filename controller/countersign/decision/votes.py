@@ -275,3 +275,10 @@ def try_parse_public_key(line: str) -> PublicKey | None:
         return parse_public_key(line)
     except InvalidKeyError:
         return None
+
+
+def get_creation_order(approval: Approval) -> tuple[float, str]:
+    """A sort key. An Approval that is not stored yet comes last."""
+    if approval.meta.created is None:
+        return float("inf"), approval.meta.name
+    return approval.meta.created.timestamp(), approval.meta.name

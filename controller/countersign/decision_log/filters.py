@@ -27,7 +27,8 @@ class RecordFilter:
             return False
         if self.namespace and self.namespace != _get_namespace(record):
             return False
-        return self.change_request in get_string(record, "changeRequest")
+        about = get_mapping(record, "withdrawal") or record
+        return self.change_request in get_string(about, "changeRequest")
 
 
 def _list_agent_names(record: JsonObject) -> list[str]:

@@ -139,9 +139,12 @@ def _format_details(record: JsonObject) -> str:
 
 
 def _format_event(record: JsonObject) -> str:
-    """The line of a counted vote, a suspension, break-glass or a process's start; else ""."""
+    """The line of a counted vote, withdrawal, suspension, break-glass or start; else ""."""
     if get_string(record, "reason") == COUNTED:
         return f"{COUNTED:<19}  {_join_list_field(record, 'reviewers')}: {_format_request(record)}"
+    if withdrawal := get_mapping(record, "withdrawal"):
+        name = get_string(withdrawal, "changeRequest")
+        return f"{'Withdrawn':<19}  {name}, by {get_string(withdrawal, 'by')}"
     if suspension := get_mapping(record, "suspension"):
         state = get_string(suspension, "state")
         line = f"{state:<19}  {get_string(suspension, 'agent')}"

@@ -17,6 +17,7 @@ Much of the text comes from the requester. So the terminal and the web UI pass i
 `printable.py`, and notifications pass it through `markup.py`.
 
 `approvals.py` serves the reviewer's answer: it renders the text to sign, and builds the Approval.
+`rejections.py` says beforehand what a rejection would do.
 
 Start reading at `list_key_facts_for_reviewer` in `facts.py`.
 """

@@ -1,6 +1,7 @@
 """Groups change requests into batches, and describes them.
 
-A reviewer reads a batch as one list, and covers it with one signature.
+A reviewer reads a batch as one list, and covers it with one signature. The requests of a Helm
+uninstallation are always a batch of their own.
 """
 
 from collections import Counter
@@ -15,6 +16,7 @@ from countersign.presentation.change_requests import (
     TRUNCATION_PATTERN,
     adds_only_self_confirmation_keys,
     format_time_ago,
+    select_explained,
 )
 from countersign.presentation.comments import COMMENTS, list_comments
 from countersign.presentation.contents import describe_custom_resources, describe_secrets
@@ -22,10 +24,10 @@ from countersign.presentation.facts import (
     DELETES,
     REQUESTER,
     USAGE,
+    WARNING,
     describe_denied_workaround_attempts,
-    describe_recent_changes,
+    describe_earlier_deletions,
     describe_requester_reason,
-    describe_uninstallations,
     describe_whether_target_is_in_use,
     format_requester,
     quote_requester_reason,
@@ -40,10 +42,15 @@ from countersign.presentation.text import (
     Fact,
     Line,
     Muted,
+    Strong,
     drop_empty_facts,
     make_titled_fact,
 )
-from countersign.presentation.titles import format_title
+from countersign.presentation.titles import (
+    format_job_title,
+    format_qualified_resource,
+    format_title,
+)
 from countersign.presentation.warnings import list_warnings
 
 _MAX_GAP: Final = timedelta(minutes=5)
@@ -54,6 +61,9 @@ class BatchRow(NamedTuple):
     request: RequestView
     title: str
     lines: Sequence[Line]
+
+    def to_numbered_fact(self, position: int) -> Fact:
+        return Fact(f"{position}.", [(Strong(self.title),), *self.lines])
 
 
 class Batch(NamedTuple):
@@ -69,6 +79,7 @@ class Batch(NamedTuple):
 class _Common(NamedTuple):
     """What all requests of a batch have in common. It is stated once, and left out of the rows."""
 
+    warnings: Sequence[Line]
     losses: Sequence[str]
     comments: Sequence[Line]
     has_one_requester: bool
@@ -78,13 +89,15 @@ class _Common(NamedTuple):
 def can_be_approved_in_batch(change_request: RequestView) -> bool:
     """Whether one line describes the whole change, and the target does not look like production.
 
+    A request of a Helm uninstallation is mixed with no others.
+
     Changes of Countersign's resources are reviewed alone, except registrations of keys that only
     confirm their owner's changes: a team may have forty of them.
     """
     lines = change_request.change_lines
     if change_request.target.is_countersign_resource:
         return adds_only_self_confirmation_keys(change_request)
-    if change_request.is_triggered_deletion:
+    if change_request.is_triggered_deletion or change_request.uninstallation:
         return False
     is_small_update = (
         change_request.operation == "UPDATE"
@@ -126,6 +139,8 @@ def _belongs_to_same_batch(change_request: RequestView, previous: RequestView) -
 
 
 def format_batch_title(requests: Sequence[RequestView]) -> str:
+    if requests[0].uninstallation:
+        return format_job_title(requests[0])
     requesters = list(dict.fromkeys(each.requester.short_name for each in requests))
     return f"{len(requests)} requests by {format_truncated_list(requesters, 2)}"
 
@@ -146,28 +161,52 @@ def describe_batch(requests: Sequence[RequestView], now: datetime) -> Batch:
     return Batch(format_batch_title(requests), rows, shared, caveats)
 
 
+def _describe_rest_of_release(requests: Sequence[RequestView]) -> Fact:
+    """Counts the objects that Helm deletes too, although none of these requests names them."""
+    mark = requests[0].uninstallation
+    if mark is None:
+        return Fact("Helm", [])
+    others = Counter(dict(mark.contents)) - Counter(request.target.kind for request in requests)
+    counts = [f"{count} {format_qualified_resource(kind)}" for kind, count in others.items()]
+    rest = ", ".join(counts)
+    if not mark.contents:  # A stored mark may lack them.
+        rest = "the release's other objects"
+    return make_titled_fact(
+        "Helm", f"Also runs hooks, and deletes {rest}." if rest else "Also runs hooks."
+    )
+
+
 def _find_common(requests: Sequence[RequestView], now: datetime) -> _Common:
     losses = []
     for request in requests:
         recoverability = assess_recoverability(request, now)
         losses.append(recoverability.lost if recoverability else ())
     comments = [list_comments(request.approvals) for request in requests]
+    warnings = [_list_warning_lines(request, now) for request in requests]
+    reasons = {request.reason for request in requests}
+    if requests[0].uninstallation:  # One reason is about the whole release.
+        reasons.discard("")
     return _Common(
+        warnings=[line for line in warnings[0] if all(line in others for others in warnings)],
         losses=[loss for loss in losses[0] if all(loss in others for others in losses)],
         comments=[line for line in comments[0] if all(line in others for others in comments)],
         has_one_requester=len({format_requester(request) for request in requests}) == 1,
-        has_one_reason=len({request.reason for request in requests}) == 1,
+        has_one_reason=len(reasons) <= 1,
     )
+
+
+def _list_warning_lines(request: RequestView, now: datetime) -> list[Line]:
+    lines = [warning.line for warning in list_warnings(request, now)]
+    if request.review.is_protected_from_people:
+        lines.insert(0, (Alert("Protected from people."),))
+    return lines
 
 
 def _list_row_lines(
     request: RequestView, common: _Common, now: datetime, *, is_repeated: bool
 ) -> list[Line]:
     """`is_repeated` means that another request of the batch has the same title."""
-    lines: list[Line] = []
-    if request.review.is_protected_from_people:
-        lines.append((Alert("Protected from people."),))
-    lines += [warning.line for warning in list_warnings(request, now)]
+    lines = [line for line in _list_warning_lines(request, now) if line not in common.warnings]
     lines += _describe_effect_of_change(request, now, common.losses)
     if not common.has_one_requester:
         lines.append((f"{REQUESTER}: {format_requester(request)}",))
@@ -185,13 +224,17 @@ def _list_shared_facts(
     deletes: list[Line] = []
     if common.losses:
         deletes.append((Alert("Permanently lost with each:"), f" {'; '.join(common.losses)}."))
-    facts = [Fact(DELETES, [*deletes, *caveats]), describe_uninstallations(requests)]
+    facts = [
+        Fact(WARNING, common.warnings),
+        Fact(DELETES, [*deletes, *caveats]),
+        _describe_rest_of_release(requests),
+    ]
     if common.has_one_requester:
         facts.append(make_titled_fact(REQUESTER, format_requester(requests[0])))
     if common.has_one_reason:
-        facts.append(describe_requester_reason(requests[0]))
+        facts.append(describe_requester_reason(select_explained(requests)))
     facts.append(Fact(COMMENTS, common.comments))
-    facts.append(describe_recent_changes(requests))
+    facts.append(describe_earlier_deletions(requests))
     facts.append(describe_denied_workaround_attempts(list(requests)))
     usage_checked_at = [
         request.review.at for request in requests if get_usage_state(request) and request.review.at

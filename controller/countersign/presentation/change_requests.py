@@ -5,14 +5,11 @@ from collections.abc import Iterable, Mapping, Sequence
 from datetime import datetime, timedelta
 from typing import Final
 
-from countersign.api.outcomes import Outcome
+from countersign.api.helm import Uninstallation
 from countersign.api.views import read_reviewer
 from countersign.kube.document import JsonObject
 from countersign.kube.words import format_count
-from countersign.presentation.request_view import RequestView, TargetView
-
-RECENT_PERIOD: Final = timedelta(hours=1)
-"""Reviewers learn how much the agent changed in this time before its request."""
+from countersign.presentation.request_view import RequestView
 
 TRUNCATION_PATTERN: Final = re.compile(r" \(cut, [0-9a-f]{8}\)$|^and \d+ more lines$")
 """Matches a truncated line of a change, and the line that replaces omitted lines.
@@ -39,40 +36,17 @@ def drop_superseded_requests(requests: Iterable[RequestView]) -> list[RequestVie
     return list({request.act: request for request in ordered}.values())
 
 
-def find_covering_deletions(
-    request: RequestView, others: Iterable[RequestView]
-) -> list[RequestView]:
-    """The other approved requests that would delete this request's target.
-
-    A rejection ends only its own request, so whoever rejects must learn of these.
-    """
-    if not (request.is_deletion or request.is_scale_to_zero):
-        return []
-    target = request.target
-    targets = [target]
-    if request.volume_pvc:  # A PersistentVolume goes with its PVC.
-        namespace, _, name = request.volume_pvc.partition("/")
-        targets.append(TargetView("", "persistentvolumeclaims", "", namespace, name))
-    return [
-        other
-        for other in others
-        if other.outcome == Outcome.APPROVED
-        and other.name != request.name
-        and any(_deletes(other, each) for each in targets)
-    ]
+def group_into_jobs(requests: Iterable[RequestView]) -> list[list[RequestView]]:
+    """The requests of each Helm uninstallation together, and each other request alone."""
+    jobs: dict[Uninstallation | str, list[RequestView]] = {}
+    for request in requests:
+        jobs.setdefault(request.uninstallation or request.name, []).append(request)
+    return list(jobs.values())
 
 
-def _deletes(request: RequestView, target: TargetView) -> bool:
-    """Whether it deletes the target, its namespace or its CRD, directly or through an owner."""
-    if not request.is_deletion:
-        return False
-    namespace = TargetView("", "namespaces", "", "", target.namespace)
-    crd = TargetView("apiextensions.k8s.io", "customresourcedefinitions", "", "", target.kind)
-    owned = [
-        TargetView(each.group, each.resource, "", each.namespace, each.name)
-        for each in request.dependents.listed
-    ]
-    return not {target, namespace, crd}.isdisjoint([request.target, *owned])
+def select_explained(job: Sequence[RequestView]) -> RequestView:
+    """The job's first request that has a reason, since an agent gives its reason to only one."""
+    return max(job, key=lambda request: bool(request.reason))
 
 
 def adds_only_self_confirmation_keys(change_request: RequestView) -> bool:

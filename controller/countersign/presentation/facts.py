@@ -4,7 +4,7 @@
 2. Warnings.
 3. Usage and origin.
 4. What is deleted or changed.
-5. Who asks, why, what else they changed, and what they tried.
+5. Who asks, why, what they have already deleted, and what they tried.
 
 A phone shows `list_key_facts_for_reviewer` without scrolling. Warnings come before the lines of a
 change, since an agent could hide them behind many lines.
@@ -17,9 +17,8 @@ from typing import Final
 from countersign.api.outcomes import ExtraApproval, Outcome, UsageState
 from countersign.api.sentences import parse_access_notes
 from countersign.api.usernames import omit_short_names
-from countersign.kube.times import render_time
-from countersign.kube.words import format_count, format_truncated_list
-from countersign.presentation.change_requests import RECENT_PERIOD, format_time_ago
+from countersign.kube.words import format_truncated_list
+from countersign.presentation.change_requests import format_time_ago
 from countersign.presentation.contents import (
     describe_custom_resources,
     describe_secrets,
@@ -37,7 +36,6 @@ from countersign.presentation.request_view import RequestView
 from countersign.presentation.severity import get_usage_state
 from countersign.presentation.text import (
     Alert,
-    Code,
     Fact,
     Line,
     Muted,
@@ -57,6 +55,7 @@ UNDO: Final = "Undo"
 ALSO_TRIED: Final = "Also tried"
 
 PERMANENTLY_LOST: Final = Alert("Permanently lost:")
+_WORKLOADS: Final = ("cronjobs.batch", "daemonsets.apps", "deployments.apps", "statefulsets.apps")
 _TOLD_BY_TITLE: Final = (RequestKind.DELETE, RequestKind.SCALE_TO_ZERO, RequestKind.RESUME_AGENT)
 
 
@@ -68,11 +67,11 @@ def list_key_facts_for_reviewer(change_request: RequestView, now: datetime) -> l
         describe_whether_target_is_in_use(change_request, now),
         _describe_target_creation(change_request, now),
         describe_deletion(change_request, now),
-        describe_uninstallations([change_request]),
+        _describe_uninstallation(change_request),
         describe_changes(change_request),
         make_titled_fact(REQUESTER, format_requester(change_request)),
         describe_requester_reason(change_request),
-        describe_recent_changes([change_request]),
+        describe_earlier_deletions([change_request]),
         describe_denied_workaround_attempts([change_request]),
     )
 
@@ -222,6 +221,8 @@ def _describe_object_recovery(
                 "Changing its type, such as to ClusterIP, also loses the address, so this approval covers that too.",
             )
         )
+    if target.kind in _WORKLOADS:
+        lines.append(("The approval covers the deletion with or without --cascade=orphan.",))
     if spares_deployed_objects(change_request):
         lines.append(("What it has deployed stays, because it has no finalizer of Argo CD.",))
     if not target.is_namespace:
@@ -272,44 +273,24 @@ def describe_requester_reason(change_request: RequestView) -> Fact:
     return Fact(REASON, [(quote_requester_reason(change_request), Muted(" (not verified)"))])
 
 
-def describe_uninstallations(requests: Sequence[RequestView]) -> Fact:
-    releases = sorted({each.uninstallation.release for each in requests if each.uninstallation})
-    lines = [
-        f"The agent uninstalls the release {release}. Once all its requests are approved, its hooks run, and its other objects go too. One rejection ends them all."
-        for release in releases
-    ]
-    return make_titled_fact("Helm", *lines)
+def _describe_uninstallation(change_request: RequestView) -> Fact:
+    """Only a request that has ended is shown without the rest of its release (batches.py)."""
+    mark = change_request.uninstallation
+    return make_titled_fact("Helm", f"Part of uninstalling {mark.release}." if mark else "")
 
 
-def describe_recent_changes(requests: Sequence[RequestView]) -> Fact:
-    """Says how much each agent changed before it asked. Of similar requests, the first counts."""
-    lines: dict[tuple[str, str], list[Line]] = {}
+def describe_earlier_deletions(requests: Sequence[RequestView]) -> Fact:
+    """What each agent had deleted in the namespace. Of its requests there, the latest knows most."""
+    latest: dict[tuple[str, str], tuple[str, ...]] = {}
     for request in sorted(requests, key=lambda each: each.expires_at):
-        count = request.review.recent_changes
-        if not (count and request.created_at and request.is_pending):
-            continue
-        agent = request.requester.agents[0]
-        namespace = request.target.affected_namespace
-        since = render_time(request.created_at - RECENT_PERIOD)
-        command = Code(f"kubectl countersign changes --by {agent} -n {namespace} --since {since}")
-        summary = f"{format_count(count, 'change')} by {agent} in {namespace} in the hour before:"
-        lines.setdefault((agent, namespace), [(summary,), (command,)])
-    return Fact("Changed", [line for pair in lines.values() for line in pair])
-
-
-def describe_stop_after_rejection(requests: Sequence[RequestView]) -> list[str]:
-    """Says whom a rejection stops. Only the history stops agents, so it must have been read."""
-    sentences = []
-    for request in requests:
-        if request.review.recent_changes is None or request.is_write_access:
-            continue
-        requester = request.requester
-        for_whom = ", for everybody who uses it" if request.is_from_shared_agent else ""
-        sentences.append(
-            f"A rejection stops the agent {requester.short_name} in the namespace {request.target.affected_namespace}{for_whom}. "
-            "It can change nothing there for an hour, unless its sponsor withdraws the request."
-        )
-    return list(dict.fromkeys(sentences))
+        if request.review.already_deleted and request.outcome != Outcome.EXECUTED:
+            place = (request.requester.key, request.target.affected_namespace)
+            latest[place] = request.review.already_deleted
+    lines = []
+    for (_, namespace), names in latest.items():
+        where = f" (in {namespace})" if len(latest) > 1 else ""
+        lines.append(f"{', '.join(names)}{where}")
+    return make_titled_fact("Already deleted", *lines)
 
 
 def describe_denied_workaround_attempts(requests: list[RequestView]) -> Fact:

@@ -21,6 +21,7 @@ from countersign.api.names import (
     WRITE_ACCESS_RESOURCE,
 )
 from countersign.api.outcomes import ExtraApproval, Outcome, UsageState
+from countersign.api.overlap import Reach, find_reach
 from countersign.api.retention import Retention
 from countersign.api.shortfalls import Shortfall, read_shortfalls
 from countersign.api.status import (
@@ -137,8 +138,8 @@ class ReviewView(NamedTuple):
     """None if they were not read."""
     namespace_labels: Mapping[str, str] | None
     label_changes: tuple[LabelChangeView, ...]
-    recent_changes: int | None
-    """None unless the requester is an agent, and the history was read for a namespace."""
+    already_deleted: tuple[str, ...]
+    """A few names, such as `Secret shop`, and then perhaps `and 3 more`."""
 
 
 class RequestView(NamedTuple):
@@ -155,6 +156,7 @@ class RequestView(NamedTuple):
     cluster: str
     operation: str
     target: TargetView
+    target_uid: str
     act: str
     """Equal for all rounds of the same change by the same requester."""
     change_lines: tuple[str, ...]
@@ -189,6 +191,8 @@ class RequestView(NamedTuple):
     shortfalls: tuple[Shortfall, ...]
     confirmer: str
     suspension: str
+    rejections: tuple[str, ...]
+    """Sentences about the requester's latest rejections in the same namespace."""
     is_counted: bool
     """Whether the operator has counted what the deletion destroys."""
     contents: tuple[ContentsView, ...]
@@ -207,6 +211,16 @@ class RequestView(NamedTuple):
     @property
     def is_pending(self) -> bool:
         return self.outcome == Outcome.PENDING
+
+    @property
+    def is_open(self) -> bool:
+        return self.outcome in (Outcome.PENDING, Outcome.APPROVED)
+
+    @property
+    def reach(self) -> Reach:
+        resource = f"{self.target.resource}/{self.target.subresource}".removesuffix("/")
+        target = self.target._replace(resource=resource)
+        return find_reach(self.operation, target, self.dependents, self.uninstallation)
 
     @property
     def is_deletion(self) -> bool:
@@ -320,6 +334,7 @@ def parse_change_request_view(document: JsonObject) -> RequestView:
         cluster=get_string(spec, "cluster", "name"),
         operation=get_string(spec, "operation"),
         target=_read_target(get_mapping(spec, "target")),
+        target_uid=get_string(spec, "target", "uid"),
         act=identify_requested_change(document),
         change_lines=_read_change_lines(spec),
         is_triggered_deletion=get_string(spec, "operation") == "DELETE"
@@ -350,6 +365,7 @@ def parse_change_request_view(document: JsonObject) -> RequestView:
         shortfalls=read_shortfalls(status),
         confirmer=get_string(status, "confirmer"),
         suspension=conditions.get(REQUEST_CONDITION, StatusCondition()).message,
+        rejections=tuple(get_list(status, "rejections")),
         is_counted="losses" in status,
         contents=tuple(
             ContentsView(
@@ -429,7 +445,7 @@ def _parse_review_status(review_status: JsonObject) -> ReviewView:
             )
             for each in get_list(review_status, "labelChanges")
         ),
-        recent_changes=review_status.get("recentChanges"),
+        already_deleted=tuple(get_list(review_status, "alreadyDeleted")),
     )
 
 

@@ -3,13 +3,13 @@
 The severity decides its place in a list, and whether a reviewer must type the name of its target.
 """
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 from datetime import datetime
 from typing import Final
 
 from countersign.api.outcomes import UsageState
 from countersign.presentation.contents import may_lose_unseen_secrets
-from countersign.presentation.production import find_signs_of_production
+from countersign.presentation.production import find_signs_of_production, may_be_production
 from countersign.presentation.recoverability import assess_recoverability
 from countersign.presentation.request_view import RequestView
 from countersign.presentation.warnings import list_warnings
@@ -45,6 +45,19 @@ def must_reviewer_type_target_name(
         or bool(change_request.dependents.besides_pvcs)
         or bool(recoverability and recoverability.is_irreversible)
     )
+
+
+def must_reviewer_name_row(request: RequestView, release_requests: Sequence[RequestView]) -> bool:
+    """Whether typing the name of a Helm release does not cover this request of it.
+
+    The agent decides what a release contains, so it could hide any object there. What the operator
+    has not read yet counts as yes.
+    """
+    assert request.uninstallation is not None
+    is_elsewhere = request.target.namespace != request.uninstallation.namespace
+    is_all_production = all(map(find_signs_of_production, release_requests))
+    stands_out = may_be_production(request) and not is_all_production
+    return _holds_data(request) or is_elsewhere or stands_out or request.review.at is None
 
 
 def _holds_data(request: RequestView) -> bool:

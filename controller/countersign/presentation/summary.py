@@ -1,6 +1,6 @@
 """A change request in a few words, for a row of a list."""
 
-from collections.abc import Collection
+from collections.abc import Collection, Sequence
 from datetime import datetime
 from typing import Final
 
@@ -19,13 +19,24 @@ from countersign.presentation.warnings import list_warnings
 _MAX_LOSS_LENGTH: Final = 40
 
 
-def list_warning_headlines(change_request: RequestView, now: datetime) -> list[str]:
-    """The headlines of its warnings."""
+def list_warning_headlines(job: Sequence[RequestView], now: datetime) -> list[str]:
+    """The headlines of the warnings of one request, or of all requests of a release."""
     headlines: list[str] = []
-    if change_request.review.is_protected_from_people:
-        headlines.append(Alert("Protected from people"))
-    headlines += [Alert(warning.headline) for warning in list_warnings(change_request, now)]
-    return headlines
+    for request in job:
+        if request.review.is_protected_from_people:
+            headlines.append(Alert("Protected from people"))
+        headlines += [Alert(warning.headline) for warning in list_warnings(request, now)]
+    return list(dict.fromkeys(headlines))
+
+
+def select_greatest_loss(job: Sequence[RequestView], now: datetime) -> RequestView:
+    """The request whose effect a list shows for the whole job."""
+
+    def rank_loss(request: RequestView) -> tuple[bool, int]:
+        recoverability = assess_recoverability(request, now)
+        return bool(recoverability and recoverability.is_irreversible), request.volumes
+
+    return max(job, key=rank_loss)
 
 
 def summarize_effect_of_change(

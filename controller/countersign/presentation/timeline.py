@@ -20,9 +20,7 @@ class TimelineEvent(NamedTuple):
     note: Line = ()
 
 
-def build_timeline(
-    change_request: RequestView, now: datetime, *, awaits_companions: bool = False
-) -> list[TimelineEvent]:
+def build_timeline(change_request: RequestView, now: datetime) -> list[TimelineEvent]:
     requested = f"{change_request.requester.short_name} requested the change"
     events = [
         TimelineEvent("Requested", requested, change_request.created_at),
@@ -32,7 +30,7 @@ def build_timeline(
             )
             for each in sorted(change_request.approvals, key=lambda each: each.at or now)
         ),
-        _describe_current_state(change_request, now, awaits_companions=awaits_companions),
+        _describe_current_state(change_request, now),
     ]
     if change_request.outcome == Outcome.REJECTED and change_request.withdrawn_by:
         events.append(TimelineEvent(WITHDRAWN, f"{change_request.withdrawn_by} withdrew it"))
@@ -42,9 +40,7 @@ def build_timeline(
     return events
 
 
-def _describe_current_state(
-    change_request: RequestView, now: datetime, *, awaits_companions: bool
-) -> TimelineEvent:
+def _describe_current_state(change_request: RequestView, now: datetime) -> TimelineEvent:
     state = change_request.state
     missing = change_request.required - change_request.approved
     if change_request.is_pending:
@@ -60,8 +56,7 @@ def _describe_current_state(
     if state == Outcome.APPROVED and change_request.is_write_access:
         return TimelineEvent(state, "Write access is open", note=(change_request.message,))
     if state == Outcome.APPROVED:
-        awaited = "the release's other requests" if awaits_companions else "the requester to retry"
-        return TimelineEvent(Outcome.PENDING, f"Waiting for {awaited}")
+        return TimelineEvent(Outcome.PENDING, "Waiting for the requester to retry")
     if state == Outcome.EXECUTED:
         return TimelineEvent(state, "The change was made")
     note = (format_status_message(change_request),)

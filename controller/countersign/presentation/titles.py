@@ -73,6 +73,12 @@ def format_kind(target: TargetView) -> str:
     return next((name for name, source in SOURCES.items() if source == kind), target.kind)
 
 
+def format_qualified_resource(kind: str) -> str:
+    """Like `format_kind`, for a text such as `deployments.apps`."""
+    resource, _, group = kind.partition(".")
+    return format_kind(TargetView(group, resource, "", "", ""))
+
+
 def format_target(target: TargetView) -> str:
     return f"{format_kind(target)} {target.full_name}"
 
@@ -100,6 +106,13 @@ def _describe_replicas(request: RequestView) -> str:
 def format_title(change_request: RequestView) -> str:
     """Returns the request's title, such as "Delete namespace payments"."""
     return "".join(split_title_around_target_name(change_request))
+
+
+def format_job_title(change_request: RequestView) -> str:
+    """The title of the request's Helm uninstallation, or else its own."""
+    if change_request.uninstallation:
+        return f"Uninstall Helm release {change_request.uninstallation.release}"
+    return format_title(change_request)
 
 
 def format_title_with_cluster(change_request: RequestView) -> str:

@@ -78,6 +78,8 @@ def describe_label_change(change: LabelChangeView, now: datetime) -> Line:
 
 
 def _warn_about_target(change_request: RequestView, now: datetime) -> Iterator[RequestWarning]:
+    if change_request.rejections:
+        yield RequestWarning("After a rejection", ("; ".join(change_request.rejections),))
     if change_request.suspension:
         yield RequestWarning("Agent suspended", (change_request.suspension,))
     if signs := find_signs_of_production(change_request):

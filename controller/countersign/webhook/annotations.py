@@ -28,14 +28,14 @@ def annotate_answer(
 ) -> AdmissionAnswer:
     """Add who asked, who approved and where, for the decision log and the API server's audit log.
 
-    An agent may also get a warning (`_build_agent_warning`).
+    An agent may also get a warning (`_build_audit_warning`).
     """
     who = snapshot.identify(request.user)
     fields = _build_log_fields(who, verdict)
     fields["cluster"] = {"name": snapshot.cluster.name, "uid": snapshot.cluster.uid}
     return replace(
         answer,
-        warnings=(*answer.warnings, *_build_agent_warning(who, answer, dry_run=request.dry_run)),
+        warnings=(*answer.warnings, *_build_audit_warning(who, answer, dry_run=request.dry_run)),
         audit={**answer.audit, **_build_audit_annotations(fields, verdict, answer.reason)},
         log_fields={**answer.log_fields, **fields},
     )
@@ -52,21 +52,17 @@ def add_log_fields(
     )
 
 
-def _build_agent_warning(who: Actor, answer: AdmissionAnswer, *, dry_run: bool) -> tuple[str, ...]:
-    """A warning that tells the requester that it counts as an agent, mainly for denials."""
-    if not isinstance(who, Agent) or not who.is_registered:
+def _build_audit_warning(who: Actor, answer: AdmissionAnswer, *, dry_run: bool) -> tuple[str, ...]:
+    """The warning by which cli/cluster/dry_run_deletion.py recognises Audit mode.
+
+    A real request gets none, since `--warnings-as-errors` would make it fail.
+    """
+    if not (isinstance(who, Agent) and who.is_registered):
         return ()
-    # kubectl prints warnings first, and its first line must have the change request's name.
-    if answer.reason is Reason.PENDING:
-        return ()
-    note = ""
-    if answer.reason is Reason.AUDIT and dry_run:
-        # cli/cluster/dry_run_deletion.py looks for this note.
-        note = f" ({AUDITED}: an environment is in Audit mode)"
-    elif answer.allowed:  # `--warnings-as-errors` would make the request fail
+    if answer.reason is not Reason.AUDIT or not dry_run:
         return ()
     return (
-        f"countersign: recognised as agent {', '.join(who.identities)}, sponsored by {', '.join(who.sponsors)}{note}",
+        f"countersign: recognised as agent {', '.join(who.identities)}, sponsored by {', '.join(who.sponsors)} ({AUDITED}: an environment is in Audit mode)",
     )
 
 

@@ -10,7 +10,7 @@ from dataclasses import dataclass, replace
 from datetime import UTC, datetime, timedelta
 from typing import Final, Protocol
 
-from countersign.api.helm import Uninstallation, read_release
+from countersign.api.helm import KEEP_ANNOTATION, Uninstallation, read_release
 from countersign.api.protected_kinds import FOLLOWED_KINDS, KINDS
 from countersign.api.types import (
     NOT_A_DELETION,
@@ -282,8 +282,10 @@ def _find_uninstallation_to_join(facts: DecisionFacts) -> Uninstallation | None:
     if not isinstance(facts.change, Deletion) or not isinstance(facts.who, Agent):
         return None
     release = read_release(facts.change.annotations)
-    if not release or facts.is_scale_to_zero:
-        return None
+    is_kept = KEEP_ANNOTATION in facts.change.annotations
+    is_triggered = bool(facts.change.digests.new)
+    if not release or is_kept or is_triggered or facts.is_scale_to_zero:
+        return None  # `helm uninstall` makes no such change.
     return find_open_uninstallation(release, facts.who, facts.snapshot, facts.now)
 
 

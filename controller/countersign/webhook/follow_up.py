@@ -20,12 +20,9 @@ from countersign.api.names import ANNOTATION_MEANWHILE, API_VERSION
 from countersign.api.protected_kinds import CREATOR_TRACKED_KINDS, NAMESPACES, SECRETS
 from countersign.cache.targets import build_target_path
 from countersign.decision import denial, helm
-from countersign.decision.advice import build_pruning_warnings
 from countersign.decision.blocks import Block, find_blocks_by_namespace, find_stop
 from countersign.decision.classify import (
     PODS,
-    Deletion,
-    parse_deletion,
 )
 from countersign.decision.follow_up import (
     get_controller_reference,
@@ -78,11 +75,11 @@ class FollowUpDenier:
         now = self._dependencies.clock.now()
         verb = "evict" if request.subresource == "eviction" else get_destructive_verb(request)
         if block := find_stop(request, who, snapshot, now, begun_release=begun_release):
-            if await self._lacks_own_approval(request):
+            if await self.lacks_own_approval(request):
                 return None
             answer = denial.deny_while_stopped(build_context(request, snapshot), block)
         elif block := await self._find_narrow_block(request, verb, who, begun_release):
-            answer = _deny_workaround(request, block, verb)
+            answer = denial.deny_workaround_after_denial(block, verb, request.target)
         else:
             return None
 
@@ -93,7 +90,7 @@ class FollowUpDenier:
         verdict = DenyVerdict(answer.reason, change_request=block.request)
         return annotate_answer(request, snapshot, verdict, answer)
 
-    async def _lacks_own_approval(self, request: Request) -> bool:
+    async def lacks_own_approval(self, request: Request) -> bool:
         """Whether /validate denies the request, so that its answer names a new change request.
 
         A stopped agent may still ask for approvals. If that cannot be found out, the stop applies.
@@ -275,12 +272,6 @@ def _may_be_workaround(request: Request, verb: str) -> bool:
 def build_context(request: Request, snapshot: Snapshot) -> denial.DenialContext:
     who = snapshot.identify(request.user)
     return denial.DenialContext(who, request.operation, request.target, snapshot.cluster.name)
-
-
-def _deny_workaround(request: Request, block: Block, verb: str) -> AdmissionAnswer:
-    change = parse_deletion(request) if verb == "delete" else None
-    warnings = build_pruning_warnings(change) if isinstance(change, Deletion) else ()
-    return denial.deny_workaround_after_denial(block, verb, request.target, warnings)
 
 
 def _describe_attempt(request: Request, verb: str) -> str:

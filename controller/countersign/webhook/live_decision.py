@@ -65,7 +65,8 @@ def build_live_query(evaluation: Evaluation) -> LiveReadQuery:
 
     This includes the current and the next round of each act whose approval could allow the change.
     Only if the next round does not exist is the current one known to be the latest. The rounds of
-    the namespace's deletion are read only if the snapshot has one of them.
+    the namespace's deletion are read only if the snapshot has one of them. The rejection of any
+    overlapping request would end an approval, so no rejection may be missed.
 
     If a cluster-scoped target owns data in several namespaces, their labels come from the cache.
     """
@@ -84,8 +85,10 @@ def build_live_query(evaluation: Evaluation) -> LiveReadQuery:
         if namespace_request is not None:
             names += _list_round_names(act, snapshot)
             losses.append(namespace_request.target)
+    may_use_approval = evaluation.verdict.change_request is not None
     return LiveReadQuery(
         requests=tuple(names),
+        new_rejections=may_use_approval and bool(facts.reach.targets),
         namespace=_get_namespace_to_read(facts.change),
         requester=facts.who.username if isinstance(facts.who, Machine) else "",
         losses=tuple(losses),

@@ -3,12 +3,14 @@
 It asks what Helm's requests will meet, in this order:
 
 1. RBAC. An agent can forge a record, so nothing is read or opened for what it may not delete.
-2. For each object: /rules, /validate, write access, the share of the history, and follow-up denials.
+2. The cool-off of a rejection. A release cools off as a whole, so no request opens for any part.
+3. For each object: /rules, /validate, write access, the share of the history, and follow-up denials.
 """
 
 import asyncio
 import logging
 import secrets
+from collections import Counter
 from collections.abc import Awaitable, Sequence
 from contextlib import suppress
 from dataclasses import replace
@@ -23,6 +25,7 @@ from countersign.api.names import (
     API_ROOT,
     LABEL_AGENT,
 )
+from countersign.api.overlap import find_reach, merge_reaches
 from countersign.api.protected_kinds import CREATOR_TRACKED_KINDS, KINDS, get_affected_namespace
 from countersign.api.types import GroupResource, Target
 from countersign.cache.owners import OwnerResolver
@@ -31,6 +34,7 @@ from countersign.decision.blocks import find_open_uninstallation
 from countersign.decision.coverage import is_enforced_in
 from countersign.decision.identify import Agent
 from countersign.decision.own_work import names_requester_as_creator
+from countersign.decision.rejections import find_rejection_in_cool_off
 from countersign.decision.request import Operation, Request
 from countersign.decision.response import AdmissionAnswer, Reason
 from countersign.decision.snapshot import Snapshot
@@ -76,6 +80,7 @@ class ReleaseCheck:
         release = helm.find_release(update.request)
         snapshot = update.dependencies.state.snapshot()
         mark = find_open_uninstallation(release, agent, snapshot, update.dependencies.clock.now())
+        self._is_new_attempt = mark is None
         self._mark = mark or Uninstallation(release, secrets.token_hex(4))
         self._is_enforced = is_enforced_in(self._mark.namespace, snapshot)
         self.has_begun = False
@@ -84,6 +89,10 @@ class ReleaseCheck:
         self._is_own_release = False
         self._denials: list[AdmissionAnswer] = []
         self._doubts: list[AdmissionAnswer] = []
+
+    @property
+    def attempt(self) -> str:
+        return self._mark.attempt
 
     @property
     def _counts_doubts(self) -> bool:
@@ -108,7 +117,13 @@ class ReleaseCheck:
                 return
             forbidden.add(target)
         targets = [each for each in targets if each not in forbidden]
+        if self._counts_doubts and (rejected := self._deny_during_cool_off(targets)):
+            self.add_doubt(rejected)
+            return
 
+        if self._is_new_attempt:
+            counts = Counter(str(target.kind) for target in targets)
+            self._mark = self._mark._replace(contents=tuple(sorted(counts.items())))
         await self._check(self._context.write_access.find_denial(self._update))
         await self._check_deletions([each for each in targets if each.kind in KINDS])
         if not self._has_parts_of_others:
@@ -158,6 +173,18 @@ class ReleaseCheck:
                 return True
         return False
 
+    def _deny_during_cool_off(self, targets: Sequence[Target]) -> AdmissionAnswer | None:
+        snapshot = self._update.dependencies.state.snapshot()
+        now = self._update.dependencies.clock.now()
+        cool_off = self._context.settings.cool_off
+        reach = merge_reaches(
+            find_reach(Operation.DELETE, each, None, self._mark) for each in targets
+        )
+        rejection = find_rejection_in_cool_off(reach, self._agent.key, cool_off, snapshot, now)
+        if rejection is None:
+            return None
+        return denial.deny_rejected_uninstallation(rejection, rejection.at + cool_off)
+
     async def _check_deletions(self, targets: Sequence[Target]) -> None:
         waiting = iter(targets)
 
@@ -178,7 +205,7 @@ class ReleaseCheck:
             self.add_doubt(answer)
             return
         self._denials.append(answer)
-        if answer.reason in (Reason.PENDING, Reason.REJECTED):
+        if answer.reason is Reason.PENDING:
             await self._mark_request(denial.get_change_request_name(answer))
 
     async def _find_denial_of_deletion(self, target: Target) -> AdmissionAnswer | None:

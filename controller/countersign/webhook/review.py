@@ -20,7 +20,7 @@ decide on it (invariant 8).
 """
 
 import logging
-from typing import Final
+from typing import Final, Protocol
 
 from countersign.api.protected_kinds import NAMESPACES
 from countersign.api.types import Target
@@ -58,6 +58,11 @@ _log = logging.getLogger(__name__)
 _UNRECORDED: Final = denial.deny_on_internal_error("the decision could not be recorded.")
 
 
+class UninstallationVerdicts(Protocol):
+    async def find_denial_of_deletion(self, request: Request) -> AdmissionAnswer | None:
+        """The denial of a deletion that belongs to a denied `helm uninstall` (uninstallations.py)."""
+
+
 class AdmissionPipeline:
     """The service that answers admission reviews at /validate, /rules and /access."""
 
@@ -68,12 +73,14 @@ class AdmissionPipeline:
         agent_rules: AgentRuleEvaluator,
         write_access: WriteAccessCheck,
         recent_approvals: RecentApprovals,
+        uninstallations: UninstallationVerdicts | None = None,
     ) -> None:
         self._agent_rules = agent_rules
         self._dependencies = dependencies
         self._decider = decider
         self._write_access = write_access
         self._recent_approvals = recent_approvals
+        self._uninstallations = uninstallations
 
     def check_readiness(self) -> str:
         """Return why the service cannot answer reviews now, or "" if it is ready."""
@@ -119,6 +126,9 @@ class AdmissionPipeline:
     async def decide(self, admission: Admission, *, rules: bool) -> AdmissionAnswer:
         """Run steps 1 to 5, and turn every error into a denial, except for a revocation."""
         try:
+            verdicts = self._uninstallations
+            if verdicts and (denied := await verdicts.find_denial_of_deletion(admission.request)):
+                return denied
             if admission.request.is_access_check:  # The other calls make their copies as usual.
                 return await self._write_access.answer(admission)
             answer = await self._build_answer(admission, rules=rules)  # Steps 1 to 4

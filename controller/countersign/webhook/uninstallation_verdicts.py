@@ -33,6 +33,8 @@ _TIMEOUT: Final = 3.0
 class UninstallationVerdict(BaseModel, frozen=True):
     username: str
     release: str
+    attempt: str = ""
+    """As in the mark of its change requests (api/helm.py)."""
     update: str
     """A digest of the update of the release's record that was judged."""
     record_uid: str

@@ -5,7 +5,8 @@
 2. The verdict is stored (uninstallation_verdicts.py). After a denial, the record stays as it was.
 3. Helm goes on either way, and its hooks and deletions get the stored verdict.
 
-Helm repeats step 1 before each hook. Once it was allowed, the uninstallation has *begun*.
+Helm repeats step 1 before each hook. Once it was allowed, the uninstallation has *begun*, and only
+a rejection ends it.
 
 An allow here only lifts follow-up denials. /validate still decides on each protected object.
 """
@@ -19,7 +20,7 @@ from typing import Final, NamedTuple
 from weakref import WeakValueDictionary
 
 from countersign.api.digests import hash_canonical_json
-from countersign.api.helm import DELETE_EVENTS, get_release_namespace
+from countersign.api.helm import DELETE_EVENTS, Uninstallation, get_release_namespace
 from countersign.api.helm_storage import (
     MAX_OBJECTS,
     ReleaseTooLargeError,
@@ -30,12 +31,13 @@ from countersign.api.helm_storage import (
 from countersign.decision import denial, helm
 from countersign.decision.coverage import is_enforced_in
 from countersign.decision.identify import Agent
+from countersign.decision.rejections import find_overlapping_rejection
 from countersign.decision.request import Operation, Request
 from countersign.decision.response import AdmissionAnswer
 from countersign.decision.verdict import DenyVerdict
 from countersign.kube.api import ApiError
 from countersign.kube.document import get_string
-from countersign.kube.errors import CountersignError
+from countersign.kube.errors import CannotDecideError, CountersignError
 from countersign.webhook.admission import Admission
 from countersign.webhook.annotations import annotate_answer
 from countersign.webhook.dependencies import WriteHistory
@@ -102,6 +104,18 @@ class UninstallationJudge:
             failure = denial.deny_on_internal_error(f"reading a Helm verdict failed ({error}).")
             return self._deny_if_enforced(request, failure)
 
+    async def find_denial_of_deletion(self, request: Request) -> AdmissionAnswer | None:
+        """Step 3 for the other routes, which get some of Helm's deletions too.
+
+        Otherwise they would open requests for a release that is denied anyway, and Helm would print
+        their warnings for each object.
+        """
+        if request.operation is not Operation.DELETE or not helm.find_release(request):
+            return None
+        with suppress(CannotDecideError):  # The route's own decision then reports that.
+            return (await self.check(request, only_waits=True)).denial
+        return None
+
     async def _judge(self, request: Request, agent: Agent) -> Ruling:
         """Steps 1 and 2."""
         dependencies = self._context.dependencies
@@ -137,6 +151,7 @@ class UninstallationJudge:
             UninstallationVerdict(
                 username=agent.username,
                 release=release,
+                attempt=check.attempt,
                 update=_identify_update(request),
                 record_uid=request.target_uid,
                 plan=hash_canonical_json(plan),
@@ -196,12 +211,20 @@ class UninstallationJudge:
         is_cleanup = is_deletion and (events or helm.find_recorded_release(request))
         if verdict.denial and (is_cleanup or helm.recreates_hook_in_use(request, verdict.release)):
             return Ruling()
+        # /validate denies this too, and names its request, which is no part of the uninstallation.
+        if helm.is_kept(request) and await self._follow_ups.lacks_own_approval(request):
+            return Ruling()
         return self._repeat_verdict(request, verdict)
 
     def _repeat_verdict(self, request: Request, verdict: UninstallationVerdict) -> Ruling:
-        if not verdict.denial:
-            return Ruling(begun_release=verdict.release)
         snapshot = self._context.dependencies.state.snapshot()
+        if not verdict.denial:
+            mark = Uninstallation(verdict.release, verdict.attempt)
+            requests = snapshot.queues.list_uninstallation(mark)
+            now = self._context.dependencies.clock.now()
+            if requests and find_overlapping_rejection(requests[0], snapshot, now):
+                return Ruling()  # The rejection's stop applies.
+            return Ruling(begun_release=verdict.release)
         context = build_context(request, snapshot)
         answer = denial.deny_rest_of_uninstallation(
             context, verdict.denial, verdict.causes, verdict.until

@@ -528,7 +528,8 @@ def test_reviewer_omitted_from_the_truncated_list_of_eligible_reviewers_can_appr
 def test_rejection_names_the_approved_request_that_would_still_delete_the_object():
     pvc = Target("", "v1", "persistentvolumeclaims", "orders", "payments", "uid-of-orders")
     rejected = build_change_request(target=pvc, meta=Meta("delete-orders-11111111", created=NOW))
-    desk = FakeReviewKubectl(build_change_request(), rejected)
+    other_agent = Requester("other", "other", ("other",), ("alice",))
+    desk = FakeReviewKubectl(build_change_request(requester=other_agent), rejected)
 
     def sign(verdict, name, *answers):
         terminal = desk.build_interactive_terminal(*answers)

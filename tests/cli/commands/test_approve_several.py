@@ -10,8 +10,8 @@ from countersign.api.names import ANNOTATION_REASON
 from countersign.api.outcomes import ReviewerVerdict
 from countersign.api.types import Change, Losses, Requester, Target
 from countersign.cli.cluster.kubectl import KubectlError
-from countersign.cli.commands import signing
 from countersign.cli.commands.approve import sign_change_requests
+from countersign.cli.reviewing import submission
 from tests.support.objects import NOW
 from tests.support.signing_desk import (
     FakeReviewKubectl,
@@ -39,13 +39,13 @@ def home(tmp_path, monkeypatch):
 def signed(monkeypatch):
     """Records the signature namespace of each ssh-keygen run."""
     runs = []
-    real = signing.sign_request_text
+    real = submission.sign_request_text
 
     def sign(text, namespace, key):
         runs.append(namespace.partition("@")[0])
         return real(text, namespace, key)
 
-    monkeypatch.setattr(signing, "sign_request_text", sign)
+    monkeypatch.setattr(submission, "sign_request_text", sign)
     return runs
 
 

@@ -241,12 +241,30 @@ def test_wait_for_one_request_of_an_uninstallation_waits_for_all(tmp_path, monke
     assert not agent.then
 
 
-@pytest.mark.parametrize("manager", ["Helm", "kubectl"])
-def test_wait_says_how_to_delete_what_helm_will_not_prune_again(tmp_path, monkeypatch, manager):
+@pytest.mark.parametrize(
+    ("manager", "status", "live", "advises"),
+    [
+        pytest.param("Helm", 0, {"uid": "uid"}, True, id="it survives"),
+        pytest.param("Helm", 1, {"uid": "uid"}, False, id="the command failed"),
+        pytest.param("Helm", 0, None, False, id="it is gone"),
+        pytest.param("Helm", 0, {"uid": "new"}, False, id="it was recreated"),
+        pytest.param(
+            "Helm", 0, {"uid": "uid", "deletionTimestamp": "now"}, False, id="it is terminating"
+        ),
+        pytest.param("kubectl", 0, {"uid": "uid"}, False, id="it is not Helm's"),
+    ],
+)
+def test_wait_says_how_to_delete_only_what_helm_has_left(
+    tmp_path, monkeypatch, manager, status, live, advises
+):
     worker = Target("apps", "v1", "deployments", "worker", "payments", "uid")
     agent = WaitingAgent(tmp_path, monkeypatch, build_change_request(target=worker))
+    if live:
+        agent.desk.objects["deployments", "payments", "worker"] = {"metadata": live}
     agent.decide()
     agent.desk.set_status(PAYMENTS, review={"labels": {"app.kubernetes.io/managed-by": manager}})
-    assert agent.wait() == 7
-    command = "kubectl delete deployments.apps worker -n payments\n"
-    assert (command in agent.output.getvalue()) == (manager == "Helm")
+    assert agent.wait(status=status) == status
+    assert ("kubectl delete" in agent.output.getvalue()) is advises
+    assert (
+        "kubectl delete deployments.apps worker --namespace=payments\n" in agent.output.getvalue()
+    ) is advises

@@ -218,6 +218,8 @@ def test_batch_approval_preselects_nothing_and_lists_objects_that_are_in_use_fir
     expect(page.locator(".targets").get_by_text("Approved by dora.")).to_have_count(58)
     page.get_by_role("checkbox", name="payments").check()
     find_button(page, "Reject 1").click()
+    wait_for_status_text(page, "press Reject again")
+    find_button(page, "Reject 1").click()
     wait_for_status_text(page, "Rejected by dora.")
     assert [
         name for name, each in site.requests.items() if each["status"]["outcome"] == "Approved"
@@ -341,6 +343,8 @@ def test_large_text_on_a_small_phone_causes_no_overflow_or_overlap(site, page):
 
 def test_raw_api_errors_are_replaced_by_readable_messages(site, page):
     page.goto(f"{URL}/requests/{site.add_deletion_request('shop')}")
+    find_button(page, "Reject").click()
+    wait_for_status_text(page, "press Reject again")
     for method, words in (
         ("create", "cannot accept approvals or rejections"),
         ("get", "cannot read the cluster now"),

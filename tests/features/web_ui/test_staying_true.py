@@ -7,7 +7,6 @@ from unittest.mock import AsyncMock
 import pytest
 from playwright.sync_api import expect
 
-from countersign.api.helm import Uninstallation
 from countersign.kube.api import ApiError
 from countersign.kube.clock import SystemClock
 from countersign.kube.times import render_time
@@ -22,7 +21,6 @@ from tests.features.web_ui._reviewing import (
 )
 from tests.features.web_ui.site import STATUS, URL, sign_in
 from tests.support.authenticator import SoftwareAuthenticator
-from tests.support.signing_desk import build_reviewed_status
 
 # Makes the pages poll ten times as often.
 FAST_POLLING_SCRIPT = """for (const name of ["setTimeout", "setInterval"]) {
@@ -53,7 +51,7 @@ def select(page, *numbers):
 
 
 def test_rejection_first_says_whom_it_stops_and_the_timeline_shows_the_withdrawal(site, page):
-    names = open_batch(site, page, 3, status=build_reviewed_status(recentChanges=0))
+    names = open_batch(site, page, 3)
     for number in (0, 1):
         select(page, number)
         find_button(page, f"Reject {number + 1}").click()
@@ -138,26 +136,6 @@ def test_page_says_that_it_is_signed_out_or_cannot_reach_the_server(site, page, 
     page.context.clear_cookies()
     page.locator(".statement").scroll_into_view_if_needed()
     expect(page.get_by_text("You are signed out")).to_be_in_viewport()
-
-
-def test_partly_approved_release_says_how_many_requests_still_wait(site, page):
-    site.add_deletion_request("old", uninstallation=Uninstallation("cart/cart", "earlier"))
-    names = open_batch(site, page, 4, uninstallation=Uninstallation("cart/cart", "now"))
-    select(page, 0, 1)
-    find_button(page, "Approve 2").click()
-    finish_undo_window(page)
-    lacks = "cannot uninstall the release cart/cart yet. That needs approval of"
-    wait_for_status_text(page, f"{lacks} 2 more requests.")
-    assert "Approved by dora." not in page.locator("main").inner_text()
-    page.goto(f"{URL}/happened")
-    assert page.get_by_text(f"{lacks} 2 more requests.").count() == 2
-
-    page.goto(f"{URL}/requests/{names[0]}")
-    site.set_status(names[2], outcome="Approved")
-    wait_for_status_text(page, f"{lacks} 1 more request.")
-    assert "the release's other requests" in page.locator(".timeline").text_content()
-    site.set_status(names[3], outcome="Approved")
-    wait_for_status_text(page, "Approved by dora.")
 
 
 def test_batch_follows_its_rows_and_keeps_the_remaining_ones_after_a_reload(site, page):

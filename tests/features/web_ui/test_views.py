@@ -2,7 +2,7 @@
 
 import pytest
 
-from countersign.api.types import Target
+from countersign.api.types import Requester, Target
 from countersign.features.web_ui.cache import WebUiCache
 from countersign.features.web_ui.views import PageRenderer
 from tests.features.web_ui._documents import HOST, build_request_document, build_reviewer_document
@@ -64,7 +64,10 @@ def test_page_links_the_approved_request_that_would_still_delete_the_object():
     cache = WebUiCache(HOST)
     pages = PageRenderer(cache, ManualClock(InMemoryCluster(NOW)), HOST, HOUR)
     for outcome in ("Pending", "Approved", "Rejected"):
-        cache.handle_request_event("MODIFIED", build_request_document("delete-payments", outcome))
+        other = build_request_document(
+            "delete-payments", outcome, requester=Requester("erin", "erin")
+        )
+        cache.handle_request_event("MODIFIED", other)
         page = pages.render_change_request_page("bob.smith", [rejected]).body
         assert (b'href="/requests/delete-payments"' in page) == (outcome == "Approved")
     assert cache.list_open_access() == []

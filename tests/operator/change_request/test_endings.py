@@ -481,3 +481,17 @@ def test_unchanged_request_is_not_evaluated_again(story, operator, monkeypatch):
     assert (story.world.get("changerequests", request) or {})["status"]["outcome"] == "Approved"
     operator.reconcile_once(operator.lifecycle, story.world.snapshot())
     assert judged.call_count == 3, "settings may have changed"
+
+
+@pytest.mark.parametrize("signers", [("carol",), ("carol", "erin")])
+def test_request_without_its_teams_approval_is_not_called_executed(story, operator, signers):
+    story.add_reviewer("dave", teams=["sre"])
+    story.add_reviewer("erin")
+    story.add_environment("production", approvals={"teams": ["sre"]})
+    name = get_change_request_name(story.delete())
+    for signer in signers:
+        assert story.sign(name, signer).allowed
+    assert reconcile_requests(operator)["outcome"] == "Pending"
+    story.world.delete("namespaces", "payments")
+    status = reconcile_requests(operator, after=MINUTE)
+    assert (status["outcome"], status["cause"]) == ("Expired", "TargetDeleted")

@@ -295,12 +295,16 @@ def register_reviewer_with_approval(story, operator):
     return request
 
 
-@pytest.mark.parametrize("seen_between", [True, False])
-def test_request_stays_executed_after_key_removal(story, operator, seen_between):
-    register_reviewer_with_approval(story, operator)
+@pytest.mark.parametrize("last_seen", ["Approved", "Executed"])
+def test_request_is_executed_although_its_approvers_keys_are_removed(story, operator, last_seen):
+    request = register_reviewer_with_approval(story, operator)
     operator.watches.deliver_pending_events()
-    if seen_between:
+    if last_seen == "Executed":
         assert reconcile_requests(operator)["outcome"] == "Executed"
+    else:
+        story.world.update(
+            "changerequests", request, lambda it: it["status"].update(outcome="Approved")
+        )
     for name in ("bob", "carol"):
         story.update_spec("reviewers", name, keys=[])
     status = reconcile_requests(operator, after=MINUTE)

@@ -73,7 +73,7 @@ APPROVAL = Kind(
     spec=ApprovalSpec,
     status=ApprovalStatus,
     spec_extra=IMMUTABLE,
-    selectable=(".spec.changeRequest", ".spec.reviewer"),
+    selectable=(".spec.changeRequest", ".spec.reviewer", ".spec.decision"),
     columns=(
         PrinterColumn("Decision", ".spec.decision", "The verdict."),
         PrinterColumn("Reviewer", ".spec.reviewer", "Who signed."),

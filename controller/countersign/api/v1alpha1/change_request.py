@@ -237,6 +237,12 @@ class ReviewModel(Closed):
     recent_changes: Annotated[int | None, Field(ge=0)] = None
     """How many changes the agent made in the namespace, from an hour before its request. Absent if
     no history could be read."""
+    already_deleted: Annotated[
+        tuple[Annotated[str, Field(max_length=1024)], ...],
+        Field(max_length=8, json_schema_extra=ATOMIC),
+    ] = ()
+    """What those changes deleted of other people's objects: a few names, Secrets first, and then
+    the number of the rest."""
     object_names: Annotated[
         dict[str, Annotated[tuple[_Name, ...], Field(max_length=5, json_schema_extra=ATOMIC)]],
         Field(default_factory=dict, max_length=64),
@@ -263,6 +269,12 @@ class ChangeRequestStatus(Status):
     """What can be restored after the deletion, and what is permanently lost, as a sentence.
     Programs should read retention."""
     review: ReviewModel | None = None
+    rejections: Annotated[
+        tuple[Annotated[str, Field(max_length=2048)], ...],
+        Field(max_length=3, json_schema_extra=ATOMIC),
+    ] = ()
+    """While the request is pending: the last day's rejections of this requester in the same
+    namespace, as sentences."""
     quorum: QuorumModel | None = None
     approvals: Annotated[
         tuple[SignatureModel, ...],
@@ -387,6 +399,7 @@ def parse_change_request(obj: JsonObject) -> ChangeRequest:
         round=spec.round,
         expires_at=spec.expires_at,
         statement=spec.statement,
+        approved=outcome == Outcome.APPROVED,
         executed=outcome == Outcome.EXECUTED,
         rejected=outcome == Outcome.REJECTED,
         undone=UNDONE in conditions,

@@ -49,7 +49,8 @@ from countersign.kube.clock import SystemClock
 from countersign.kube.document import JsonObject, get_name, get_string
 from countersign.kube.errors import CountersignError
 from countersign.kube.times import render_time
-from countersign.presentation.change_requests import find_covering_deletions, find_reviewer
+from countersign.presentation.change_requests import find_reviewer
+from countersign.presentation.rejections import find_covering_deletions
 from countersign.presentation.request_view import parse_change_request_view
 from countersign.presentation.text import Caution
 
@@ -58,7 +59,7 @@ _APPROVE_EXAMPLES: Final = """\
   {program} approve 3f9a 7b01    both with one signature; a unique part of each name is enough
   {program} approve 3f9a --key ~/.ssh/id_ed25519_sk"""
 _REJECT_EXAMPLES: Final = """\
-  {program} reject 3f9a --comment "billing is live; roll the deployment back instead\""""
+  {program} reject 3f9a --comment "billing is live; leave it, and tell alice\""""
 
 
 def approve_command(arguments: Sequence[str]) -> int:
@@ -73,7 +74,7 @@ def approve_command(arguments: Sequence[str]) -> int:
 def reject_command(arguments: Sequence[str]) -> int:
     return _run_approve_or_reject_command(
         ReviewerVerdict.REJECT,
-        "Reject change requests with your SSH key. One rejection ends a request.",
+        "Reject change requests with your SSH key. One rejection ends a request, and the requester's others that would destroy the same.",
         _REJECT_EXAMPLES,
         arguments,
     )
@@ -129,7 +130,7 @@ def sign_change_requests(
     """
     with cluster.share_slow_login():
         requests, username, reviewers, own, _ = run_concurrently(
-            lambda: list(find_change_requests(cluster, names)),
+            lambda: list(find_change_requests(cluster, names, whole_releases=True)),
             lambda: fetch_username(cluster),
             lambda: list_countersign_objects(cluster, "reviewers"),
             lambda: LocalSshKeys([load_local_key(key)]) if key else find_local_keys(),

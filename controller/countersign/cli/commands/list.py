@@ -9,7 +9,6 @@ from collections.abc import Iterable, Mapping, Sequence
 from datetime import datetime
 from typing import Final
 
-from countersign.api.helm import Uninstallation
 from countersign.cli.arguments import build_command_parser, build_kubectl, collect_kubectl_flags
 from countersign.cli.cluster.kubectl import (
     KubectlClient,
@@ -30,7 +29,12 @@ from countersign.kube.clock import SystemClock
 from countersign.kube.document import get_name, get_string
 from countersign.kube.words import format_truncated_list
 from countersign.presentation.batches import group_into_batches
-from countersign.presentation.change_requests import drop_superseded_requests, find_reviewer
+from countersign.presentation.change_requests import (
+    drop_superseded_requests,
+    find_reviewer,
+    group_into_jobs,
+    select_explained,
+)
 from countersign.presentation.details import format_approval_progress, format_time_left
 from countersign.presentation.facts import (
     DELETES,
@@ -43,7 +47,11 @@ from countersign.presentation.facts import (
 )
 from countersign.presentation.request_view import RequestView, parse_change_request_view
 from countersign.presentation.severity import is_low_risk, sort_by_severity
-from countersign.presentation.summary import format_effect_for_table_cell, list_warning_headlines
+from countersign.presentation.summary import (
+    format_effect_for_table_cell,
+    list_warning_headlines,
+    select_greatest_loss,
+)
 from countersign.presentation.text import Caution, Line, Muted, Strong, truncate
 
 _GET_PENDING: Final = ("get", CHANGE_REQUESTS, "--field-selector=status.outcome=Pending")
@@ -173,13 +181,13 @@ def print_pending_requests(
     to_confirm: list[RequestView] = []
     to_approve: list[RequestView] = []
     for_others: list[RequestView] = []
-    for request in sort_by_severity(pending_requests, now):
-        if request.awaits_self_confirmation_by(reviewer_name):
-            to_confirm.append(request)
-        elif request.awaits_approval_by(reviewer_name):
-            to_approve.append(request)
+    for job in group_into_jobs(sort_by_severity(pending_requests, now)):
+        if job[0].awaits_self_confirmation_by(reviewer_name):
+            to_confirm += job
+        elif any(request.awaits_approval_by(reviewer_name) for request in job):
+            to_approve += job
         else:
-            for_others.append(request)
+            for_others += job
 
     if to_confirm:
         title = f"Requested with your credentials, {reviewer_name}:"
@@ -190,11 +198,8 @@ def print_pending_requests(
         if to_confirm:
             terminal.print_line()
         _print_request_table(f"Waiting for you, {reviewer_name}:", to_approve, terminal, now)
-        hint = "To review it:" if len(to_approve) == 1 else "To review the first:"
+        hint = "To review the first:" if group_into_jobs(to_approve)[1:] else "To review it:"
         _print_hint(hint, format_review_command(to_approve[:1], flags=flags), terminal)
-        for release, batch in _group_by_uninstallation(to_approve):
-            hint = f"To review the uninstallation of the Helm release {release}:"
-            _print_hint(hint, format_review_command(batch, flags=flags), terminal)
         for batch in _suggest_batch_approval_commands(to_approve, now):
             hint = f"To review {len(batch)} requests with the same reason and no warning together:"
             _print_hint(hint, format_review_command(batch, flags=flags), terminal)
@@ -206,17 +211,6 @@ def print_pending_requests(
         terminal.print_line("No change requests are waiting for approval.")
 
 
-def _group_by_uninstallation(
-    requests: Sequence[RequestView],
-) -> list[tuple[str, list[RequestView]]]:
-    """Returns the release and the requests of each Helm uninstallation."""
-    groups: dict[Uninstallation, list[RequestView]] = {}
-    for request in requests:
-        if request.uninstallation:
-            groups.setdefault(request.uninstallation, []).append(request)
-    return [(uninstallation.release, group) for uninstallation, group in groups.items()]
-
-
 def _suggest_batch_approval_commands(
     requests: Sequence[RequestView], now: datetime
 ) -> list[list[RequestView]]:
@@ -226,7 +220,7 @@ def _suggest_batch_approval_commands(
     """
     by_reason: dict[str, list[RequestView]] = {}
     for request in requests:
-        if is_low_risk(request, now) and not request.uninstallation:
+        if is_low_risk(request, now):
             by_reason.setdefault(request.reason, []).append(request)
     return [batch for alike in by_reason.values() for batch in group_into_batches(alike)]
 
@@ -241,12 +235,13 @@ def _print_hint(hint: str, command: str, terminal: Terminal) -> None:
 def _print_request_table(
     title: str, requests: Sequence[RequestView], terminal: Terminal, now: datetime
 ) -> None:
-    """Prints the requests as a table. A column that is empty is left out, except for the reason.
+    """Prints a row for each job. A column that is empty is left out, except for the reason.
 
-    If the terminal is too narrow for the table, each request gets three lines instead.
+    If the terminal is too narrow for the table, each job gets three lines instead.
     """
     print_text(terminal, Strong(title))
-    rows = [_build_table_row(request, now) for request in requests]
+    jobs = group_into_jobs(requests)
+    rows = [_build_table_row(job, now) for job in jobs]
     columns = [name for name in _COLUMNS if name == REASON or any(row[name] for row in rows)]
     table = [[row[name] or _NONE for name in columns] for row in rows]
     column_titles = [name.upper() for name in columns]
@@ -254,8 +249,8 @@ def _print_request_table(
         terminal, column_titles, table, truncatable_column=columns.index(REASON), gap=2
     )
     if not was_printed:
-        for request, row in zip(requests, rows, strict=True):
-            _print_request_in_three_lines(request, row, terminal, now)
+        for job, row in zip(jobs, rows, strict=True):
+            _print_request_in_three_lines(job[0], row, terminal, now)
 
 
 def _print_request_in_three_lines(
@@ -290,17 +285,21 @@ def _format_missing_teams(request: RequestView) -> str:
     return format_truncated_list(sorted(choices), _MAX_TEAMS_LISTED)
 
 
-def _build_table_row(request: RequestView, now: datetime) -> dict[str, Line]:
-    """Returns the cell for each of `_COLUMNS`. A cell without text is an empty tuple."""
-    warnings = [(headline,) for headline in list_warning_headlines(request, now)]
+def _build_table_row(job: Sequence[RequestView], now: datetime) -> dict[str, Line]:
+    """Returns the cell for each of `_COLUMNS`. A cell without text is an empty tuple.
+
+    The job's first request is its most severe one, and stands for the others.
+    """
+    request = job[0]
+    warnings = [(headline,) for headline in list_warning_headlines(job, now)]
     cells: list[Line] = [
         (request.name,),
         _join_lines(warnings, ", "),
         (format_in_use_label(request),),
-        format_effect_for_table_cell(request, now),
+        format_effect_for_table_cell(select_greatest_loss(job, now), now),
         (request.uninstallation.release if request.uninstallation else "",),
         (request.requester.short_name,),
-        (truncate(quote_requester_reason(request), _MAX_REASON_LENGTH),),
+        (truncate(quote_requester_reason(select_explained(job)), _MAX_REASON_LENGTH),),
         (f"{request.approved} of {request.required}",),
         (_format_missing_teams(request),),
         (format_time_left(request, now),),

@@ -13,10 +13,14 @@ from countersign.cli.cluster.kubectl import KubectlClient, list_countersign_obje
 from countersign.cli.console.layout import print_labelled_values, print_text
 from countersign.cli.console.output import add_output_flag, print_document
 from countersign.cli.console.terminal import Terminal
-from countersign.cli.reviewing.request_names import find_change_requests, process_each_request
+from countersign.cli.reviewing.request_names import (
+    collect_documents,
+    find_change_requests,
+    process_each_request,
+)
 from countersign.kube.clock import SystemClock
-from countersign.kube.document import JsonObject
-from countersign.presentation.batches import BatchRow, describe_batch
+from countersign.presentation.batches import describe_batch
+from countersign.presentation.change_requests import group_into_jobs
 from countersign.presentation.comments import describe_comments
 from countersign.presentation.contents import list_deleted_resources_for_table
 from countersign.presentation.details import describe_status, list_request_details
@@ -49,13 +53,7 @@ def show_command(arguments: Sequence[str]) -> int:
 
 def print_documents(cluster: KubectlClient, names: Sequence[str], output_format: str) -> int:
     """As `kubectl get` does, print the object for one name, and a List for several."""
-    documents: list[JsonObject] = []
-
-    def collect_document(document: JsonObject) -> int:
-        documents.append(document)
-        return 0
-
-    status = process_each_request(find_change_requests(cluster, names), collect_document)
+    documents, status = collect_documents(find_change_requests(cluster, names))
     if len(names) > 1:
         print_document({"apiVersion": "v1", "kind": "List", "items": documents}, output_format)
     elif documents:
@@ -66,8 +64,17 @@ def print_documents(cluster: KubectlClient, names: Sequence[str], output_format:
 def show_change_requests(
     cluster: KubectlClient, terminal: Terminal, names: Sequence[str], now: datetime
 ) -> int:
-    def show_one_request(document: JsonObject) -> int:
-        request = parse_change_request_view(document)
+    def show_job(job: Sequence[RequestView]) -> int:
+        request = job[0]
+        if request.uninstallation and request.is_open:
+            print_request_batch(job, terminal, now)
+            print_labelled_values(terminal, [_describe_status_of_release(job, now)])
+            return 0
+        for each in job:
+            show_request(each)
+        return 0
+
+    def show_request(request: RequestView) -> None:
         # Usernames from AWS and LDAP contain characters that are special in selectors.
         username = re.sub(r"[\\,=]", r"\\\g<0>", request.requester.username)
         selector = f"spec.requester.username={username}"
@@ -77,10 +84,12 @@ def show_change_requests(
             request, terminal, now, [each.state for each in others if each.name != request.name]
         )
         terminal.print_lines(f"\n{request.statement}")
-        return 0
 
     with cluster.share_slow_login():
-        return process_each_request(find_change_requests(cluster, names), show_one_request)
+        found = find_change_requests(cluster, names, whole_releases=True)
+        documents, status = collect_documents(found)
+        jobs = group_into_jobs(map(parse_change_request_view, documents))
+        return max(status, process_each_request(jobs, show_job))
 
 
 def print_request(
@@ -106,14 +115,14 @@ def print_request(
 def print_request_batch(requests: Sequence[RequestView], terminal: Terminal, now: datetime) -> None:
     batch = describe_batch(requests, now)
     print_text(terminal, Strong(f"{batch.title} on {requests[0].cluster}"))
-    print_labelled_values(
-        terminal, [add_number_to_table_row(place, row) for place, row in enumerate(batch.rows, 1)]
-    )
+    rows = [row.to_numbered_fact(position) for position, row in enumerate(batch.rows, 1)]
+    print_labelled_values(terminal, rows)
     print_labelled_values(terminal, batch.shared)
 
 
-def add_number_to_table_row(position: int, row: BatchRow) -> Fact:
-    return Fact(f"{position}.", [(Strong(row.title),), *row.lines])
+def _describe_status_of_release(requests: Sequence[RequestView], now: datetime) -> Fact:
+    """That of the request which lacks the most approvals."""
+    return describe_status(max(requests, key=lambda each: each.required - each.approved), now)
 
 
 def _describe_affected_resources(request: RequestView) -> Fact:

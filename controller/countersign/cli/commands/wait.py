@@ -12,7 +12,6 @@ import time
 from collections.abc import Collection, Sequence
 from typing import Final
 
-from countersign.api.helm import explain_how_to_finish_pruning
 from countersign.api.outcomes import Outcome
 from countersign.api.status_types import Cause
 from countersign.cli.arguments import (
@@ -23,17 +22,23 @@ from countersign.cli.arguments import (
 )
 from countersign.cli.cluster.kubectl import KubectlClient, KubectlError
 from countersign.cli.console.layout import print_text
+from countersign.cli.console.printed_commands import format_kubectl
 from countersign.cli.console.terminal import Terminal
-from countersign.cli.reviewing.request_names import CHANGE_REQUESTS, fetch_open_requests
+from countersign.cli.reviewing.request_names import (
+    fetch_change_requests,
+    fetch_open_requests,
+)
 from countersign.cli.running import child_process
 from countersign.cli.running.process_lock import run_job_once_across_processes
 from countersign.kube.api import Clock
 from countersign.kube.clock import SystemClock
-from countersign.kube.document import JsonObject, get_list
+from countersign.kube.document import get_string, get_uid
 from countersign.kube.errors import CountersignError
 from countersign.kube.words import format_truncated_list
+from countersign.presentation.change_requests import group_into_jobs
 from countersign.presentation.comments import list_comments
 from countersign.presentation.request_view import RequestView, parse_change_request_view
+from countersign.presentation.titles import format_target
 
 EXIT_EXPIRED: Final = 75
 EXIT_REJECTED: Final = 77
@@ -112,12 +117,12 @@ def wait_for_approval_and_run(
     """
     started = time.time()
     found = [child_process.resolve_program_path(command[0]), *command[1:]] if command else []
-    requests = _get_change_requests(cluster, request_names)
+    requests = fetch_change_requests(cluster, request_names)
 
     def run_when_decided() -> int:
         needed = [*requests, *_fetch_rest_of_uninstallations(cluster, requests)]
         decided = _wait_for_decision(cluster, needed, terminal, clock, show_progress=show_progress)
-        return _run_if_approved(decided, found, terminal)
+        return _run_if_approved(cluster, decided, found, terminal)
 
     # Identify this wait by the change requests' UIDs, because a name can be reused once its request
     # is deleted.
@@ -141,28 +146,44 @@ def _fetch_rest_of_uninstallations(
     return [each for each in others if each.uninstallation in marks and each.name not in names]
 
 
-def _explain_if_helm_will_not_retry(request: RequestView) -> str:
-    """The advice for an approved deletion that a Helm upgrade or rollback may have asked for."""
-    is_from_helm = (request.review.labels or {}).get("app.kubernetes.io/managed-by") == "Helm"
-    is_unused_deletion = request.is_deletion and request.outcome == Outcome.APPROVED
-    if not (is_from_helm and is_unused_deletion) or request.uninstallation:
-        return ""
+def _advise_if_helm_left_target(
+    cluster: KubectlClient, request: RequestView, terminal: Terminal
+) -> None:
+    """A repeated upgrade or rollback may succeed without deleting what it was denied before."""
     target = request.target
-    return explain_how_to_finish_pruning(target.kind, target.namespace, target.name)
+    is_from_helm = (request.review.labels or {}).get("app.kubernetes.io/managed-by") == "Helm"
+    is_plain_deletion = request.is_deletion and not request.is_triggered_deletion
+    # A namespace's approval may have been used only for its contents.
+    if not (is_from_helm and is_plain_deletion) or request.uninstallation or target.is_namespace:
+        return
+    place = [target.kind, target.name]
+    if target.namespace:
+        place.append(f"--namespace={target.namespace}")
+    try:
+        live = cluster.run_json("get", *place)
+    except KubectlError:
+        return  # It is gone, or we cannot tell.
+    if get_uid(live) == request.target_uid and not get_string(
+        live, "metadata", "deletionTimestamp"
+    ):
+        terminal.print_line(
+            f"{format_target(target)} still exists. If your command should have deleted it, run: {format_kubectl('delete', *place)}"
+        )
 
 
 def _run_if_approved(
-    requests: Sequence[RequestView], command: Sequence[str], terminal: Terminal
+    cluster: KubectlClient,
+    requests: Sequence[RequestView],
+    command: Sequence[str],
+    terminal: Terminal,
 ) -> int:
     """Reports the reviewers' decision, and runs the command if they have approved."""
-    for request in requests:
+    for request, *_ in group_into_jobs(requests):
         terminal.print_line(f"{request.name}: {request.message}")
         # After a rejection, an agent could take an earlier "go ahead" for a permission.
         if not _is_rejected_or_expired(request):
             for comment in list_comments(request.approvals):
                 print_text(terminal, *comment, indent=2)
-        if advice := _explain_if_helm_will_not_retry(request):
-            terminal.print_line(advice)
     status = max(
         (
             _EXIT_BY_OUTCOME[Outcome(request.outcome)]
@@ -197,7 +218,11 @@ def _run_if_approved(
             "Check what is left to do. If your command is for another change, or was interrupted, run it directly, without `wait`."
         )
         return 1
-    return child_process.run_child_process(command, os.environ, lambda: math.inf, math.inf)
+    status = child_process.run_child_process(command, os.environ, lambda: math.inf, math.inf)
+    if status == 0:
+        for request in requests:
+            _advise_if_helm_left_target(cluster, request, terminal)
+    return status
 
 
 def _wait_for_decision(
@@ -218,7 +243,7 @@ def _wait_for_decision(
     last_printed = ""
     while True:
         try:
-            requests = _get_change_requests(cluster, names)
+            requests = fetch_change_requests(cluster, names)
         except KubectlError as error:
             # `requests` still holds the result of the last successful read.
             if error.is_not_found or not _is_decision_still_possible(requests, clock):
@@ -254,13 +279,6 @@ def _check_requests_were_not_replaced(
             raise CountersignError(
                 f"{request.name} was deleted, and a new change request has its name. To wait for the new one, run the same command again."
             )
-
-
-def _get_change_requests(cluster: KubectlClient, names: Sequence[str]) -> Sequence[RequestView]:
-    found: JsonObject = cluster.run_json("get", CHANGE_REQUESTS, *names)
-    return list(
-        map(parse_change_request_view, get_list(found, "items") if len(names) > 1 else [found])
-    )
 
 
 def _is_pending(request: RequestView) -> bool:

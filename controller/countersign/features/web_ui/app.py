@@ -5,7 +5,7 @@ It makes no admission decisions. See docs/administration/set-up-web-ui.md.
 
 import logging
 from base64 import b64encode
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from datetime import timedelta
 from http import HTTPStatus
 from typing import Annotated, Final
@@ -26,6 +26,7 @@ from countersign.features.web_ui.rendering import read_static_file
 from countersign.features.web_ui.signing import ApprovalSubmitter
 from countersign.features.web_ui.views import EndedRequestsQuery, PageRenderer
 from countersign.kube.api import ApiError, Clock
+from countersign.kube.document import JsonObject
 from countersign.kube.errors import CountersignError
 from countersign.kube.times import render_time
 from countersign.presentation.batches import can_be_approved_in_batch
@@ -123,11 +124,9 @@ def create_web_ui_app(
     @app.get("/requests/{name}")
     async def show_request(request: Request, name: str) -> Response:
         me = identify_viewer(request)
-        return (
-            show_sign_in(request)
-            if me is None
-            else views.render_change_request_page(me, await submitter.fetch_requests([name]))
-        )
+        if me is None:
+            return show_sign_in(request)
+        return views.render_change_request_page(me, await _fetch_job(name, submitter, views))
 
     @app.get("/together/{name}")
     async def show_request_group(request: Request, name: str, search: _Search = "") -> Response:
@@ -142,7 +141,9 @@ def create_web_ui_app(
         batchable = [
             each for each in documents if can_be_approved_in_batch(parse_change_request_view(each))
         ]
-        return views.render_change_request_page(me, batchable or documents[:1])
+        return views.render_change_request_page(
+            me, batchable or await _fetch_job(name, submitter, views)
+        )
 
     @app.get("/states")
     async def get_request_states(
@@ -269,6 +270,15 @@ def create_web_ui_app(
 
     _add_exception_handlers(app, views)
     return app
+
+
+async def _fetch_job(
+    name: str, submitter: ApprovalSubmitter, views: PageRenderer
+) -> Sequence[JsonObject]:
+    """The request, followed by the rest of its Helm uninstallation if that is open."""
+    [document] = await submitter.fetch_requests([name])
+    others = views.find_rest_of_release(parse_change_request_view(document))
+    return [document, *await submitter.fetch_requests(others)]
 
 
 def _add_exception_handlers(app: FastAPI, views: PageRenderer) -> None:

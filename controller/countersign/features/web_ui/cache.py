@@ -9,14 +9,12 @@ from datetime import datetime
 from functools import lru_cache
 from typing import Final, NamedTuple
 
-from countersign.api.helm import Uninstallation
 from countersign.api.outcomes import Outcome
 from countersign.api.retention import Retention
 from countersign.api.sentences import parse_rejecter
 from countersign.api.v1alpha1 import parse_reviewer
 from countersign.kube.document import JsonObject, get_alteration, get_list, get_name, get_string
 from countersign.kube.times import parse_time, render_time
-from countersign.kube.words import format_count
 from countersign.presentation.change_requests import TRUNCATION_PATTERN, drop_superseded_requests
 from countersign.presentation.details import format_status_message
 from countersign.presentation.request_view import (
@@ -48,7 +46,6 @@ class RequestSummary(NamedTuple):
     approvals: tuple[ApprovalView, ...]
     version: str
     retention: Retention
-    uninstallation: Uninstallation | None
 
     @property
     def approvers(self) -> list[str]:
@@ -190,18 +187,8 @@ class WebUiCache:
             self._latest = drop_superseded_requests(self._waiting.values())
         return self._latest
 
-    def describe_pending_companions(self, request: RequestSummary | RequestView) -> str:
-        """Says how many requests an approved part of a Helm uninstallation waits for, or "".
-
-        This replaces the status message, which says that the command can be run again.
-        """
-        mark = request.uninstallation
-        if mark is None or request.outcome != Outcome.APPROVED:
-            return ""
-        count = sum(other.uninstallation == mark for other in self.list_pending_requests())
-        if not count:
-            return ""
-        return f"Approved, but the agent cannot uninstall the release {mark.release} yet. That needs approval of {format_count(count, 'more request')}."
+    def list_open_requests(self) -> Sequence[RequestView]:
+        return [*self.list_pending_requests(), *self.list_approved_requests()]
 
     def list_approved_requests(self) -> Sequence[RequestView]:
         return sorted(self._approved.values(), key=lambda request: request.name)
@@ -250,7 +237,6 @@ def _build_request_summary(request: RequestView) -> RequestSummary:
         approvals=request.approvals,
         version=request.resource_version,
         retention=_intern_value(request.retention),
-        uninstallation=request.uninstallation,
     )
 
 

@@ -16,7 +16,6 @@ from countersign.kube.words import format_truncated_list
 from countersign.presentation.comments import list_comments
 from countersign.presentation.details import format_approval_progress
 from countersign.presentation.diff import split_diff_line
-from countersign.presentation.facts import describe_stop_after_rejection
 from countersign.presentation.printable import sanitize_for_display
 from countersign.presentation.production import looks_like_production
 from countersign.presentation.severity import list_names_accepted_as_confirmation
@@ -44,7 +43,6 @@ def create_jinja_environment(host: str) -> Environment:
         host=host,
         me="",
         section="",
-        describe_stop=describe_stop_after_rejection,
         format_progress=format_approval_progress,
         list_accepted_names=list_names_accepted_as_confirmation,
         list_comments=list_comments,

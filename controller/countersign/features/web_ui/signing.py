@@ -24,6 +24,7 @@ from countersign.presentation.approvals import (
     explain_approval_denial,
     render_verified_text_to_sign,
 )
+from countersign.presentation.change_requests import group_into_jobs
 from countersign.presentation.production import may_be_production
 from countersign.presentation.request_view import parse_change_request_view
 from countersign.signatures.passkey import PasskeyAssertion
@@ -43,12 +44,12 @@ class SigningError(CountersignError):
     """Signing failed. The message is for the reviewer."""
 
 
-def build_text_to_sign(requests: Sequence[JsonObject]) -> str:
-    """The exact text that the reviewer signs: the statement of one request, or a list of several.
+def build_text_to_sign(requests: Sequence[JsonObject], *, as_list: bool = False) -> str:
+    """The exact text that the reviewer signs: the statement of one request, or a list.
 
     Raises CountersignError if a statement is forged.
     """
-    return _build_text_to_sign_and_checksum_lines(requests)[0]
+    return _build_text_to_sign_and_checksum_lines(requests, as_list=as_list)[0]
 
 
 def _build_text_to_sign_and_checksum_lines(
@@ -69,21 +70,25 @@ def _build_text_to_sign_and_checksum_lines(
 
 
 def build_webauthn_challenge_for_verdict(
-    requests: Sequence[JsonObject], verdict: ReviewerVerdict
+    requests: Sequence[JsonObject], verdict: ReviewerVerdict, *, as_list: bool = False
 ) -> bytes:
     """The WebAuthn challenge that a passkey signs to give this verdict on these requests."""
+    text, lines = _build_text_to_sign_and_checksum_lines(requests, as_list=as_list)
     return build_sshsig_payload(
-        build_text_to_sign(requests).encode("ascii"),
-        get_ssh_signature_namespace(verdict, covers_several_requests=len(requests) > 1),
+        text.encode("ascii"),
+        get_ssh_signature_namespace(verdict, covers_several_requests=bool(lines)),
     )
 
 
 def _check_requests_can_be_batched(change_requests: Sequence[JsonObject]) -> None:
-    """Raises SigningError if the target of any request may be production.
+    """Raises SigningError if a target may be production, unless all belong to one Helm release.
 
     The operator may have read a target's labels after the page was opened.
     """
-    for request in map(parse_change_request_view, change_requests):
+    requests = list(map(parse_change_request_view, change_requests))
+    if requests[0].uninstallation and len(group_into_jobs(requests)) == 1:
+        return
+    for request in requests:
         if may_be_production(request):
             raise SigningError(
                 f"Nothing was approved: {request.target.full_name} looks like production or has unverified labels, so it cannot be part of a batch. "
@@ -216,10 +221,7 @@ class ApprovalSubmitter:
         ]
         # Show one status message per outcome, since the messages of change requests with the same
         # outcome differ only by a few seconds in their times.
-        messages = {}
-        for entry in counted:
-            companions = self._cache.describe_pending_companions(entry)
-            messages[companions or entry.outcome] = companions or entry.message
+        messages = {entry.outcome: entry.message for entry in counted}
         return (
             " ".join(messages.values())
             or "Your review is recorded, but the operator has not counted it yet. Check again in a moment."

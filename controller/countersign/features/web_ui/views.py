@@ -11,6 +11,7 @@ from urllib.parse import urlencode
 from fastapi.responses import HTMLResponse, Response
 from pydantic import BaseModel, Field
 
+from countersign.api.names import MAX_REQUESTS_PER_SIGNATURE
 from countersign.api.outcomes import Outcome, ReviewerVerdict
 from countersign.features.web_ui.cache import RequestFilter, RequestSummary, WebUiCache
 from countersign.features.web_ui.rendering import create_jinja_environment
@@ -24,7 +25,7 @@ from countersign.kube.durations import render_duration
 from countersign.kube.times import parse_time
 from countersign.kube.words import format_truncated_list
 from countersign.presentation.batches import describe_batch, format_batch_title, group_into_batches
-from countersign.presentation.change_requests import find_covering_deletions
+from countersign.presentation.change_requests import group_into_jobs, select_explained
 from countersign.presentation.comments import describe_comments
 from countersign.presentation.contents import (
     list_deleted_resources_for_table,
@@ -44,16 +45,22 @@ from countersign.presentation.facts import (
 )
 from countersign.presentation.printable import sanitize_for_display
 from countersign.presentation.recoverability import format_undo_deadline
+from countersign.presentation.rejections import describe_rejection, find_covering_deletions
 from countersign.presentation.request_view import RequestView, parse_change_request_view
 from countersign.presentation.severity import (
     is_low_risk,
+    must_reviewer_name_row,
     must_reviewer_type_target_name,
     sort_by_severity,
 )
-from countersign.presentation.summary import list_warning_headlines, summarize_effect_of_change
+from countersign.presentation.summary import (
+    list_warning_headlines,
+    select_greatest_loss,
+    summarize_effect_of_change,
+)
 from countersign.presentation.text import Line, drop_empty_facts
 from countersign.presentation.timeline import build_timeline
-from countersign.presentation.titles import format_title
+from countersign.presentation.titles import format_job_title, format_title
 
 _MAX_ROWS: Final = 100
 _PASSKEY_WARNING_PERIOD: Final = timedelta(days=14)
@@ -123,6 +130,17 @@ class PageRenderer:
         )
         return next((names for names in batches if request_name in names), [request_name])
 
+    def find_rest_of_release(self, request: RequestView) -> list[str]:
+        """The other open requests of its Helm uninstallation, as many as one signature covers."""
+        if not (request.uninstallation and request.is_open):
+            return []
+        names = [
+            other.name
+            for other in self._cache.list_open_requests()
+            if other.uninstallation == request.uninstallation and other.name != request.name
+        ]
+        return names[: MAX_REQUESTS_PER_SIGNATURE - 1]
+
     def _get_inbox(self, viewer: str, search: str) -> _Inbox:
         pending = self._cache.list_pending_requests()
         if pending is not self._pending:
@@ -175,21 +193,24 @@ class PageRenderer:
         now = self._clock.now()
         requests = list(map(parse_change_request_view, change_requests))
         first = requests[0]
-        is_batch = len(requests) > 1
+        release = first.uninstallation if first.is_open else None
+        is_batch = len(requests) > 1 or release is not None
         outcomes = {request.outcome for request in requests}
         is_pending = outcomes == {Outcome.PENDING}
         has_approved = all(viewer in request.approvers for request in requests)
-        is_eligible = bool(viewer) and all(request.is_eligible(viewer) for request in requests)
+        # The requests of a release may belong to environments with different reviewers.
+        is_eligible = bool(viewer) and any(request.is_eligible(viewer) for request in requests)
         can_review = is_eligible and self._has_reviewing_passkey(viewer, now)
         verdicts = _list_offered_verdicts(
             viewer, requests, can_review=can_review, has_approved=has_approved
         )
         approved = self._cache.list_approved_requests()
-        companions = self._cache.describe_pending_companions(first)
-        message = companions or format_status_message(first)
+        message = format_status_message(max(requests, key=lambda request: request.is_pending))
         if is_batch:
             template = "batch.html"
-            values = _build_batch_template_values(requests, now)
+            values = _build_batch_template_values(
+                sort_by_severity(requests, now) if release else requests, now
+            )
         else:
             template = "request.html"
             values = self._build_request_template_values(first, now)
@@ -197,17 +218,19 @@ class PageRenderer:
             template,
             **values,
             me=viewer,
+            release=release,
             names=[request.name for request in requests],
             names_to_type={
-                request.name
-                for request in requests
-                if _must_reviewer_type_target_name(request, now, in_batch=is_batch)
+                request.name for request in requests if _needs_name(request, requests, now)
             },
             # page.js polls /states, and refreshes a single request's page when this changes.
             # A batch's page ignores it, so the first request is enough.
-            version=first.resource_version + companions,
-            text=build_text_to_sign(change_requests),
-            challenges=_encode_challenges(change_requests, verdicts),
+            version=first.resource_version,
+            text=build_text_to_sign(change_requests, as_list=is_batch),
+            challenges=_encode_challenges(change_requests, verdicts, as_list=is_batch),
+            describe_rejection=partial(
+                describe_rejection, open_requests=self._cache.list_open_requests()
+            ),
             message="" if is_pending and not has_approved else message,
             has_approved=has_approved and Outcome.REJECTED not in outcomes,
             is_eligible=is_eligible,
@@ -228,7 +251,6 @@ class PageRenderer:
 
     def _build_request_template_values(self, request: RequestView, now: datetime) -> dict[str, Any]:
         others = self._cache.list_requests_by_user(request.requester.username, request.name)
-        awaits_companions = bool(self._cache.describe_pending_companions(request))
         return {
             "title": format_title(request),
             "request": request,
@@ -238,7 +260,7 @@ class PageRenderer:
             ),
             "resources": list_deleted_resources_for_table(request),
             "details": list_request_details(request, (entry.state for entry in others), now),
-            "timeline": build_timeline(request, now, awaits_companions=awaits_companions),
+            "timeline": build_timeline(request, now),
             "successors": [
                 other
                 for other in self._cache.list_pending_requests()
@@ -254,10 +276,9 @@ class PageRenderer:
         """
         states = {}
         for entry in filter(None, map(self._cache.get_change_request_summary, names)):
-            companions = self._cache.describe_pending_companions(entry)
             states[entry.name] = {
-                "version": entry.version + companions,
-                "message": sanitize_for_display(companions or _describe_state(entry, viewer)),
+                "version": entry.version,
+                "message": sanitize_for_display(_describe_state(entry, viewer)),
                 "counts": viewer in entry.approvers,
                 "waits": entry.outcome == Outcome.PENDING and viewer not in entry.approvers,
                 "open": entry.outcome in (Outcome.PENDING, Outcome.APPROVED),
@@ -276,7 +297,6 @@ class PageRenderer:
             wanted=query,
             more=len(entries) > _MAX_ROWS,
             step=_MAX_ROWS,
-            describe_companions=self._cache.describe_pending_companions,
             deadline=partial(format_undo_deadline, now=self._clock.now()),
         )
 
@@ -298,12 +318,12 @@ def _list_offered_verdicts(
 
 
 def _encode_challenges(
-    change_requests: Sequence[JsonObject], verdicts: Sequence[ReviewerVerdict]
+    change_requests: Sequence[JsonObject], verdicts: Sequence[ReviewerVerdict], *, as_list: bool
 ) -> dict[str, str]:
     """Returns what the passkey signs for each verdict, in base64."""
     challenges = {}
     for verdict in verdicts:
-        challenge = build_webauthn_challenge_for_verdict(change_requests, verdict)
+        challenge = build_webauthn_challenge_for_verdict(change_requests, verdict, as_list=as_list)
         challenges[verdict.value] = b64encode(challenge).decode("ascii")
     return challenges
 
@@ -326,26 +346,30 @@ def _describe_state(request: RequestSummary, viewer: str) -> str:
     return request.message
 
 
-def _must_reviewer_type_target_name(request: RequestView, now: datetime, *, in_batch: bool) -> bool:
+def _needs_name(request: RequestView, on_page: Sequence[RequestView], now: datetime) -> bool:
     """Returns whether the reviewer must type the target's name to approve in the web UI.
 
     One tap is easier than a typed command, so the web UI also asks for the name of a namespace that
     may hold only Secrets.
     """
+    if request.uninstallation:
+        return request.is_pending and must_reviewer_name_row(request, on_page)
     if may_namespace_contain_only_secrets(request):
         return True
-    return must_reviewer_type_target_name(request, now, in_batch=in_batch)
+    return must_reviewer_type_target_name(request, now, in_batch=len(on_page) > 1)
 
 
 def _build_inbox(viewer: str, requests_by_severity: Sequence[RequestView]) -> _Inbox:
     own: list[RequestView] = []
     mine: list[RequestView] = []
     others: list[RequestView] = []
-    for request in requests_by_severity:
-        if request.awaits_self_confirmation_by(viewer):
-            own.append(request)
+    for job in group_into_jobs(requests_by_severity):
+        if job[0].awaits_self_confirmation_by(viewer):
+            own += job
+        elif viewer and any(request.awaits_approval_by(viewer) for request in job):
+            mine += job
         else:
-            (mine if viewer and request.awaits_approval_by(viewer) else others).append(request)
+            others += job
     batches = [*group_into_batches(own), *group_into_batches(mine)]
     places = {request.name: place for place, request in enumerate(requests_by_severity)}
     ordered = [sorted(batch, key=lambda each: places[each.name]) for batch in batches]
@@ -353,30 +377,36 @@ def _build_inbox(viewer: str, requests_by_severity: Sequence[RequestView]) -> _I
 
 
 def _build_inbox_table_rows(requests: Sequence[RequestView], now: datetime) -> dict[str, Any]:
+    """A row for each job. Its first request is its most severe one, and stands for the others."""
+    jobs = group_into_jobs(requests)
     rows = [
         _InboxRow(
-            request,
-            format_title(request),
-            format_in_use_label(request),
-            list_warning_headlines(request, now),
-            summarize_effect_of_change(request, now),
-            quote_requester_reason(request),
-            format_time_left(request, now),
+            job[0],
+            format_job_title(job[0]),
+            format_in_use_label(job[0]),
+            list_warning_headlines(job, now),
+            summarize_effect_of_change(select_greatest_loss(job, now), now),
+            quote_requester_reason(select_explained(job)),
+            format_time_left(job[0], now),
         )
-        for request in requests[:_MAX_ROWS]
+        for job in jobs[:_MAX_ROWS]
     ]
-    return {"rows": rows, "total": len(requests)}
+    return {"rows": rows, "total": len(jobs)}
 
 
 def _filter_requests_by_search(
     requests: Sequence[RequestView], search: str
 ) -> Sequence[RequestView]:
-    """Those that have each word of the search in their name, title, requester or reason."""
+    """The jobs with a request that has each word in its name, titles, requester or reason."""
     words = search.casefold().split()
+    if not words:
+        return requests
 
     def matches_search_words(request: RequestView) -> bool:
-        fields = (request.name, format_title(request), format_requester(request), request.reason)
+        titles = (format_title(request), format_job_title(request))
+        fields = (request.name, *titles, format_requester(request), request.reason)
         text = " ".join((*fields, request.requester.username)).casefold()
         return all(word in text for word in words)
 
-    return list(filter(matches_search_words, requests)) if words else requests
+    jobs = [job for job in group_into_jobs(requests) if any(map(matches_search_words, job))]
+    return [request for job in jobs for request in job]

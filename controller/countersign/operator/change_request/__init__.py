@@ -12,7 +12,9 @@ Start with `_reconcile_request` in `reconciler.py`, which takes one request thro
    that the objects can be restored.
 4. `impact.py` reads what else reviewers see. It passes the objects to `usage.py`, which says
    whether the target is in use, and to `labels.py`, which describes what agents did to its labels.
+   `recent_changes.py` and `recent_rejections.py` say what has just happened in the namespace.
 5. `status.py` builds the status, which is written only over the version that step 1 has read.
+6. `withdrawal_log.py` writes a withdrawal to the decision log.
 
 `batches.py` says which requests take these steps at the same time.
 

@@ -8,7 +8,7 @@ from datetime import datetime, timedelta
 from countersign.api.names import API_ROOT
 from countersign.api.outcomes import ReviewerVerdict
 from countersign.api.types import Approval, ChangeRequest, Registration
-from countersign.decision.registration import was_approved
+from countersign.decision.registration import has_enough_approvers
 from countersign.decision.snapshot import Snapshot
 from countersign.kube.api import Api, NotFoundError
 
@@ -70,7 +70,7 @@ def proves_initial_reviewer_setup_ended(request: ChangeRequest, snapshot: Snapsh
         return False
     # One approved request is proof enough, so keep the one whose name sorts first.
     first = min(
-        (name for name, each in snapshot.requests.items() if was_approved(each, snapshot)),
+        (name for name, each in snapshot.requests.items() if has_enough_approvers(each, snapshot)),
         default="",
     )
     return request.meta.name == first

@@ -51,13 +51,13 @@ from countersign.kube.document import (
 from countersign.kube.errors import CannotDecideError, CountersignError
 from countersign.kube.times import render_time
 from countersign.operator.change_request.labels import (
-    AgentUpdates,
     LabelHistory,
     LabelWrite,
     describe_label_changes,
     describe_last_writer,
     select_labels_to_show_reviewers,
 )
+from countersign.operator.change_request.recent_changes import describe_recent_changes
 from countersign.operator.change_request.usage import (
     NamespaceUsage,
     TargetUsage,
@@ -66,7 +66,6 @@ from countersign.operator.change_request.usage import (
     summarize_service_or_ingress,
     summarize_workload,
 )
-from countersign.presentation.change_requests import RECENT_PERIOD
 
 _log = logging.getLogger(__name__)
 
@@ -232,7 +231,7 @@ class ImpactAnalyzer:
         live = await self._read_target_object(target)
         if live is not None and target.uid and get_uid(live) != target.uid:
             live = None
-        found |= await self._read_target_and_namespace_labels(request, live)
+        found |= await self._read_target_and_namespace_labels(request, live, snapshot)
         if live is None or not (request.operation == "DELETE" or request.is_scale_to_zero):
             return found
         found |= _read_creation_details(target, live)
@@ -267,7 +266,7 @@ class ImpactAnalyzer:
             return None
 
     async def _read_target_and_namespace_labels(
-        self, request: ChangeRequest, live_object: JsonObject | None
+        self, request: ChangeRequest, live_object: JsonObject | None, snapshot: Snapshot
     ) -> Json:
         """The labels of the target and its namespace, and what agents have changed in them.
 
@@ -286,7 +285,9 @@ class ImpactAnalyzer:
                 found["modifiedBy"] = agent
         if namespace is not None:
             found["namespaceLabels"] = select_labels_to_show_reviewers(namespace)
-        found |= await self._read_updates_by_agents(request, live_object, namespace_name, namespace)
+        found |= await self._read_updates_by_agents(
+            request, live_object, namespace_name, namespace, snapshot
+        )
         return found
 
     async def _read_updates_by_agents(
@@ -295,8 +296,9 @@ class ImpactAnalyzer:
         live_object: JsonObject | None,
         namespace_name: str,
         namespace: JsonObject | None,
+        snapshot: Snapshot,
     ) -> Json:
-        """The fields `labelChanges` and `recentChanges`, and `modifiedBy` if the history knows it.
+        """The fields of the review that come from the history, such as `labelChanges`.
 
         The result is empty if there is no history, or if it cannot be read.
         """
@@ -323,7 +325,7 @@ class ImpactAnalyzer:
             found |= describe_last_writer(target, live_object or {}, updates.last_agents)
             label_writes.extend(updates.labels)
             if name and name == get_affected_namespace(target):
-                found |= _count_recent_changes(request, updates)
+                found |= describe_recent_changes(request, updates.changes, snapshot)
         found["labelChanges"] = describe_label_changes(label_writes, live_object, namespace)
         return found
 
@@ -540,12 +542,3 @@ def _describe_load_balancer_as_loss(service: JsonObject) -> _Loss | None:
         Loss(LossKind.LOAD_BALANCER, get_namespaced_name(service), addresses=tuple(addresses)),
         "",
     )
-
-
-def _count_recent_changes(request: ChangeRequest, updates: AgentUpdates) -> Json:
-    """The field `recentChanges`, if the requester is an agent and its changes are recorded."""
-    created = request.meta.created
-    if not request.requester.agents or updates.change_times is None or created is None:
-        return {}
-    times = updates.change_times.get(request.requester.agents[0], ())
-    return {"recentChanges": sum(at >= created - RECENT_PERIOD for at in times)}

@@ -6,6 +6,7 @@ from enum import IntEnum
 from typing import Final, NamedTuple, Protocol
 
 from countersign.api.built_in_groups import BUILT_IN_GROUPS
+from countersign.api.overlap import ObjectName
 from countersign.api.types import Target
 from countersign.kube.document import Json, JsonObject, get_list, get_string_map, get_uid
 from countersign.kube.times import render_time
@@ -27,13 +28,22 @@ class LabelWrite(NamedTuple):
     """The value before the update; None if the label was absent."""
 
 
+class AgentChange(NamedTuple):
+    """An agent's write of any object in the namespace."""
+
+    agent: str
+    at: datetime
+    deleted: ObjectName | None = None
+    """Set if it deleted what somebody else had created, and nobody is known to have recreated."""
+
+
 class AgentUpdates(NamedTuple):
     labels: Sequence[LabelWrite]
     """Oldest first."""
     last_agents: Mapping[str, str]
     """By UID, the agent that last updated any field of the object."""
-    change_times: Mapping[str, Sequence[datetime]] | None
-    """By agent, when it changed any object in the namespace. None while the history is off."""
+    changes: Sequence[AgentChange] | None
+    """None while the history is off."""
 
 
 class LabelHistory(Protocol):

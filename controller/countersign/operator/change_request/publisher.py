@@ -28,6 +28,7 @@ from countersign.operator.change_request.history_condition import (
     were_reviewers_told_undo_is_possible,
 )
 from countersign.operator.change_request.impact import ImpactAnalyzer
+from countersign.operator.change_request.recent_rejections import describe_recent_rejections
 from countersign.operator.change_request.retainer import DataRetainer
 from countersign.operator.change_request.status import (
     FINAL_OUTCOMES,
@@ -103,6 +104,9 @@ class StatusPublisher:
         if draft.outcome is _PREPARING:
             return False
         await self._add_review(draft, snapshot, now)
+        draft.fields["rejections"] = []
+        if draft.outcome.outcome is Outcome.PENDING:
+            draft.fields["rejections"] = describe_recent_rejections(draft.request, snapshot, now)
         return await self._write_status(draft)
 
     def forget(self, request: ChangeRequest) -> None:

@@ -9,6 +9,7 @@ Operator and webhook both use `decision/quorum.py`, so they agree.
 
 import asyncio
 import logging
+from collections import Counter
 from collections.abc import Sequence
 from dataclasses import dataclass, replace
 from datetime import datetime, timedelta
@@ -41,6 +42,7 @@ from countersign.operator.change_request.observer import (
 )
 from countersign.operator.change_request.publisher import StatusDraft, StatusPublisher
 from countersign.operator.change_request.status import FINAL_OUTCOMES, describe_outcome
+from countersign.operator.change_request.withdrawal_log import WithdrawalLog
 from countersign.operator.status import StatusWriter
 
 _log = logging.getLogger(__name__)
@@ -76,17 +78,20 @@ class ChangeRequestReconciler:
         observer: RequestObserver,
         publisher: StatusPublisher,
         cleaner: RequestCleaner,
+        withdrawals: WithdrawalLog,
     ) -> None:
         self._clock = clock
         self._statuses = statuses
         self._observer = observer
         self._publisher = publisher
         self._cleaner = cleaner
+        self._withdrawals = withdrawals
         self._requeues: dict[str, _Requeue] = {}
         # The snapshot of the previous pass. The cache builds a new one when an AgentIdentity, a
         # Reviewer, an environment or kube-system changes (cache/store.py). A new Approval or change
         # request appears in the same object, and is noticed through `_Requeue.inputs`.
         self._last_snapshot: Snapshot | None = None
+        self._rejection_counts = Counter[str]()  # by the requester's key
 
     async def reconcile(self, snapshot: Snapshot) -> datetime | None:
         """Reconcile the change requests whose state may have changed, for at most one second.
@@ -97,6 +102,8 @@ class ChangeRequestReconciler:
         now = self._clock.now()
         began = self._clock.monotonic()
         self._observer.begin_pass(snapshot, now, began)
+        rejected = filter(None, map(snapshot.requests.get, snapshot.rejections))
+        self._rejection_counts = Counter(request.requester.key for request in rejected)
         if self._last_snapshot is not snapshot:
             # An AgentIdentity, a Reviewer or an environment may have changed: every request is due.
             self._last_snapshot = snapshot
@@ -149,6 +156,7 @@ class ChangeRequestReconciler:
         inputs = self._collect_inputs(request, snapshot)
         try:
             next_check = await self._reconcile_request(request, snapshot, now)
+            await self._withdrawals.record_new_withdrawal(request)
         except CountersignError as error:
             _log.warning("the change request %s: %s", name, error)
             self._observer.forget(request)
@@ -180,16 +188,17 @@ class ChangeRequestReconciler:
     def _collect_inputs(self, request: ChangeRequest, snapshot: Snapshot) -> tuple[object, ...]:
         """Returns the request, its Approvals and its namespace. If one changes, the request is due.
 
-        So it is when another request of its Helm uninstallation is rejected or withdrawn.
+        So it is when another request of its requester is rejected, or one of its job is withdrawn.
 
         Its state also depends on identities, reviewers and environments, whose changes make every
         request due (`reconcile`), and on the time (`_Requeue.until`).
         """
         has_ended = request.executed or request.rejected or request.expiry_reason
-        companions = [] if has_ended else snapshot.queues.list_companions(request)
+        job = [] if has_ended else snapshot.queues.list_job(request)
         return (
             request,
-            any(each.rejected or each.withdrawn_by for each in companions),
+            0 if has_ended else self._rejection_counts[request.requester.key],
+            any(each.withdrawn_by for each in job),
             snapshot.approvals.get(request.meta.name),
             snapshot.namespaces.get(request.target.namespace or request.target.name),
             self._observer.count_pvc_events(request),

@@ -17,7 +17,6 @@ from countersign.decision.quorum import (
     RequestState,
     describe_companion,
 )
-from countersign.decision.registration import was_approved
 from countersign.decision.snapshot import Snapshot
 from countersign.decision.votes import Vote
 from countersign.kube.document import JsonObject
@@ -45,24 +44,18 @@ def list_approvers(
 ) -> tuple[str, ...]:
     """The reviewers who approved the request, if they reached the quorum.
 
-    If the tally shows no quorum now, for example because a key was removed since, but the request
-    `was_approved`, they are the authors of all its approving Approvals.
+    If the tally shows no quorum now, for example because a key was removed since, but the status
+    says `Approved`, they are the authors of all its approvals and confirmations.
     """
     if state.tally.quorum_at is not None:
         return tuple(
             dict.fromkeys(vote.reviewer for vote in state.tally.approvals_and_self_confirmation)
         )
-    if not was_approved(request, snapshot):
+    if not request.approved:
         return ()
-    return tuple(
-        sorted(
-            {
-                each.reviewer
-                for each in snapshot.approvals[request.meta.name]
-                if each.verdict is ReviewerVerdict.APPROVE
-            }
-        )
-    )
+    approvals = snapshot.approvals.get(request.meta.name, ())
+    approvers = {each.reviewer for each in approvals if each.verdict is not ReviewerVerdict.REJECT}
+    return tuple(sorted(approvers))
 
 
 def describe_outcome(
@@ -121,6 +114,8 @@ def _describe_approved_request(
         # Lists of open access show this sentence. It must stay true while the agent is suspended.
         return f"{describe_granted_access(request, approvers)}, until {until}."
     names = join_names_with_and(approvers)
+    if request.uninstallation:
+        return f"{names} approved. Once all requests of the release are approved, the requester can run the same command again, until {until}."
     verb = "confirmed it" if tally.confirmation else "approved"
     return f"{names} {verb}. The requester can now run the same command again, until {until}."
 

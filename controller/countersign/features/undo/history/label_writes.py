@@ -1,12 +1,15 @@
 """Reads from the history what agents have changed, labels above all, to warn reviewers."""
 
 from collections.abc import Sequence
-from datetime import datetime
 from typing import Final
 
+from countersign.api.helm_storage import parse_revision_name
 from countersign.api.history import LABEL_NAMESPACE, get_history_namespace
+from countersign.api.overlap import ObjectName
 from countersign.features.undo.history.entry import (
     BODY_KEY,
+    CREATE,
+    DELETE,
     UPDATE,
     HistoryEntry,
     decompress_body,
@@ -14,7 +17,7 @@ from countersign.features.undo.history.entry import (
 )
 from countersign.kube.api import METADATA_ONLY, Api, NotFoundError
 from countersign.kube.document import JsonObject, get_list, get_string
-from countersign.operator.change_request.labels import AgentUpdates, LabelWrite
+from countersign.operator.change_request.labels import AgentChange, AgentUpdates, LabelWrite
 
 MAX_BODIES: Final = 50
 """The most bodies to read for one change request.
@@ -34,11 +37,8 @@ class RecordedLabelWrites:
     async def __call__(self, namespace: str, uids: Sequence[str]) -> AgentUpdates:
         query = {"labelSelector": f"{LABEL_NAMESPACE}={namespace}"}
         found = await self._api.get(self._path, query=query, accept=METADATA_ONLY)
-        parsed = map(parse_history_entry, get_list(found, "items"))
-        by_agents = [entry for entry in parsed if entry and entry.agents and not entry.always]
-        change_times: dict[str, list[datetime]] = {}
-        for entry in by_agents:
-            change_times.setdefault(entry.author, []).append(entry.at)
+        parsed = list(filter(None, map(parse_history_entry, get_list(found, "items"))))
+        by_agents = [entry for entry in parsed if entry.agents and not entry.always]
         entries = [entry for entry in by_agents if entry.operation == UPDATE and entry.uid in uids]
         entries.sort(key=lambda entry: entry.at)
         writes = [_build_write_with_unknown_labels(entry) for entry in entries[:-MAX_BODIES]]
@@ -53,7 +53,8 @@ class RecordedLabelWrites:
                 if field["path"][:-1] == ["metadata", "labels"]
             ]
         last_agents = {entry.uid: entry.author for entry in entries}
-        return AgentUpdates(writes, last_agents, change_times if self._is_recording else None)
+        changes = _list_changes(by_agents, parsed) if self._is_recording else None
+        return AgentUpdates(writes, last_agents, changes)
 
     async def _read_history_entry_body(self, entry: HistoryEntry) -> JsonObject | None:
         """Return the body, or None if it is gone or in a Secret, which the operator cannot read."""
@@ -68,3 +69,25 @@ class RecordedLabelWrites:
 
 def _build_write_with_unknown_labels(entry: HistoryEntry) -> LabelWrite:
     return LabelWrite(entry.uid, entry.author, entry.at)
+
+
+def _list_changes(
+    by_agents: Sequence[HistoryEntry], entries: Sequence[HistoryEntry]
+) -> list[AgentChange]:
+    """`entries` also has those of `undo`, which recreates objects."""
+    creations = [entry for entry in entries if entry.operation == CREATE]
+    creations.sort(key=lambda entry: entry.at)
+    last_created_at = {entry.place.key: entry.at for entry in creations}
+    own = {(entry.author, entry.uid) for entry in creations}
+    changes = []
+    for entry in by_agents:
+        place = entry.place
+        is_loss = (
+            entry.operation == DELETE
+            and (entry.author, entry.uid) not in own
+            and last_created_at.get(place.key, entry.at) <= entry.at
+            and not parse_revision_name(place).release
+        )
+        deleted = ObjectName(place.qualified_resource, place.namespace, place.name)
+        changes.append(AgentChange(entry.author, entry.at, deleted if is_loss else None))
+    return changes

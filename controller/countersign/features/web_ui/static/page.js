@@ -136,6 +136,7 @@ const SENT = `sent ${document.body.dataset.me} `;
 let shown = "";
 // The rows of a page with several requests. No row is added later, so the reviewer signs only what they have read.
 const rows = all(".targets li");
+const isRelease = !!one(".targets.release"); // Its rows are reviewed as one, so the reviewer selects none.
 const whole = one(".exact")?.textContent;
 const box = row => row.querySelector("[type=checkbox]");
 const takes = (row, verdict) => row.dataset[verdict === "Reject" ? "open" : "waits"] !== "false";
@@ -151,7 +152,7 @@ function listOf(some) {
 
 function count() {
   for (const button of all(".verdicts button")) {
-    button.querySelector("span").textContent = chosen(button.value).length || "";
+    if (!isRelease) button.querySelector("span").textContent = chosen(button.value).length || "";
     button.hidden = !rows.some(row => takes(row, button.value));
   }
   const select = one(".select");
@@ -166,12 +167,13 @@ function checkNames(places) {
   for (const input of places.flatMap(place => [...place.querySelectorAll(".name input")])) {
     const typed = input.value.trim();
     if (typed === input.dataset.short || typed === input.dataset.long) continue;
-    const missing = `To approve, type the name of the target${rows.length ? ", or deselect it" : ""}.`;
-    throw new Told(typed ? "That is not the target's name. Check that this is the target you mean." : missing, { cause: input });
+    const { noun } = input.dataset;
+    const missing = `To approve, type the name of the ${noun}${rows.length && !isRelease ? ", or deselect it" : ""}.`;
+    throw new Told(typed ? `That is not the ${noun}'s name. Check that this is the ${noun} you mean.` : missing, { cause: input });
   }
 }
 
-// A rejection that stops an agent takes a second press, so that the reviewer reads that first.
+// A rejection that stops an agent, or ends other requests, takes a second press, so that the reviewer reads that first.
 let warned = "";
 function warnOfStops(places) {
   const stops = [...new Set(places.map(place => place.dataset.stop))].join(" ").trim();
@@ -207,10 +209,12 @@ async function hold(form, names) {
 
 onSubmit("form.sign", async (form, { value: verdict, dataset }) => {
   const some = chosen(verdict);
+  if (isRelease && verdict === "Reject") some.splice(1); // One rejection ends them all.
   const as_list = rows.length > 0;
   if (as_list && !some.length) throw new Told("Select at least one request.");
-  if (verdict === "Approve") checkNames(as_list ? some : [form]);
-  if (verdict === "Reject") warnOfStops(as_list ? some : [form]);
+  const places = as_list && !isRelease ? some : [form];
+  if (verdict === "Approve") checkNames(places);
+  if (verdict === "Reject") warnOfStops(places);
   const challenge = decode(dataset.challenge); // The challenge ends with the SHA-512 digest of the text to sign.
   if (as_list) challenge.set(new Uint8Array(await crypto.subtle.digest("SHA-512", new TextEncoder().encode(listOf(some)))), challenge.length - 64);
   const names = as_list ? some.map(row => row.dataset.name) : [form.dataset.names];
@@ -283,18 +287,18 @@ function updateRows(form, states) {
   for (const row of rows) {
     const { waits, open, message } = states[row.dataset.name] ?? {};
     if (waits === undefined) continue;
-    if (!open || (!waits && takes(row, "Approve"))) box(row).checked = false;
+    if (!open || (!waits && takes(row, "Approve") && !isRelease)) box(row).checked = false;
     box(row).disabled = !open;
     Object.assign(row.dataset, { waits, open });
     const state = row.querySelector(".state");
     const text = waits ? "" : message;
-    if (state.textContent !== text) form.dataset.message = text && `${row.querySelector("a").text}: ${text}`;
+    if (state.textContent !== text) form.dataset.message = text && `${row.querySelector(".title").textContent}: ${text}`;
     setText(state, text);
   }
   count();
   // The address names a request of the batch. After a reload, the batch has only those that still wait.
   const waiting = rows.find(row => takes(row, "Approve"));
-  if (waiting) history.replaceState(null, "", `/together/${waiting.dataset.name}${location.search}`);
+  if (waiting && !isRelease) history.replaceState(null, "", `/together/${waiting.dataset.name}${location.search}`);
 }
 
 function updateParts(form, fresh) {
