@@ -125,6 +125,15 @@ async def test_page_size_grows_from_the_first_limit(api, world):
     assert [len(page.objects) async for page in pages] == [2, 4]
 
 
+async def test_selector_is_sent_with_every_page(api, server, world):
+    for number in range(3):
+        world.create("configmaps", f"a-{number}", namespace="shop", labels={"app": "web"})
+    selectors = {"labelSelector": "app=web"}
+    pages = api.list_pages("/api/v1/namespaces/shop/configmaps", selectors=selectors, first_limit=1)
+    assert [len(page.objects) async for page in pages] == [1, 2]
+    assert [asked.query.get("labelSelector") for asked in server.asked] == ["app=web"] * 2
+
+
 async def test_page_size_shrinks_for_large_objects(api, server, world):
     """An agent can write a megabyte into each object, so 250 at once would exceed a pod's memory."""
     for number in range(10):

@@ -102,7 +102,7 @@ class UndoClusterContractTests:
         for name in "abc":
             services.create(name)
         assert len(kubectl.send_raw_request("get", f"{services.path}?limit=2")["items"]) == 2
-        assert services.list_names(limit="2") == ["a", "b", "c"]
+        assert services.list_names(limit=2) == ["a", "b", "c"]
 
     def test_name_is_taken_until_the_deletion_and_then_gets_a_new_uid(self, services):
         uid = services.create()["metadata"]["uid"]

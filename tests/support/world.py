@@ -331,14 +331,15 @@ class MemoryApi:
         self,
         path: str,
         *,
+        selectors: Mapping[str, str] | None = None,
         accept: str = "application/json",
         timeout: float = 10,
         cached: bool = False,
         first_limit: int | None = None,  # noqa: ARG002  # The fake has only one page
     ) -> AsyncGenerator[ListPage]:
-        page = await self.get(path, accept=accept, timeout=timeout)
+        page = await self.get(path, query=selectors, accept=accept, timeout=timeout)
         if cached and self.cache:
-            page = self._build_list_page(self.cache.list_collection(path), {}, accept)
+            page = self._build_list_page(self.cache.list_collection(path), selectors or {}, accept)
         yield ListPage(parse_complete_list(page), page["metadata"]["resourceVersion"])
 
     async def create(self, path: str, body: JsonObject, *, timeout: float = 10) -> JsonObject:

@@ -46,7 +46,6 @@ from countersign.kube.api import (
     ApiError,
     NotFoundError,
     parse_complete_list,
-    parse_list_page,
 )
 from countersign.kube.document import JsonObject, get_string
 from countersign.kube.errors import CannotDecideError, CountersignError
@@ -232,15 +231,11 @@ class ApiLiveReader(ApiTargetReader):
         Raises ApiError, MalformedObjectError, CannotDecideError.
         """
         requests: list[ChangeRequest] = []
-        query = {"fieldSelector": f"spec.target.name={target.name}", "limit": "500"}
-        while True:
-            page = await self._api.get(f"{API_ROOT}/changerequests", query=query, timeout=timeout)
-            items, next_page = parse_list_page(page)
-            parsed = map(_parse_change_request, items)
+        path = f"{API_ROOT}/changerequests"
+        selectors = {"fieldSelector": f"spec.target.name={target.name}"}
+        async for page in self._api.list_pages(path, selectors=selectors, timeout=timeout):
+            parsed = map(_parse_change_request, page.objects)
             requests += [each for each in parsed if _deletes_earlier_object(each, target)]
-            if not next_page:
-                break
-            query["continue"] = next_page
         approvals = await asyncio.gather(
             *(self._list_approvals(request.meta.name, timeout) for request in requests)
         )

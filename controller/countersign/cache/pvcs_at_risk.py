@@ -17,7 +17,7 @@ from countersign.cache.owners import is_ephemeral_pvc, trim_to_ownership_fields
 from countersign.cache.targets import ApiTargetReader, build_pvcs_path
 from countersign.cache.used_pvcs import find_used_pvcs
 from countersign.cache.views import PvcsAtRisk
-from countersign.kube.api import Api, ApiError, parse_list_page
+from countersign.kube.api import Api, ApiError
 from countersign.kube.document import (
     JsonObject,
     get_name,
@@ -93,17 +93,15 @@ class PvcRiskReader:
         MalformedObjectError.
         """
         retained: set[tuple[str, str]] = set()
-        query = {"labelSelector": LABEL_KEPT, "limit": "500"}
-        while True:
-            page = await self._api.get("/api/v1/persistentvolumes", query=query, timeout=timeout)
-            volumes, next_page = parse_list_page(page)
-            for volume in volumes:
+        pages = self._api.list_pages(
+            "/api/v1/persistentvolumes", selectors={"labelSelector": LABEL_KEPT}, timeout=timeout
+        )
+        async for page in pages:
+            for volume in page.objects:
                 pvc_uid = get_string(volume, "spec", "claimRef", "uid")
                 if not _is_deleted_with_pvc(volume, pvc_uid, is_approved=is_approved):
                     retained.add((get_name(volume), pvc_uid))
-            if not next_page:
-                return frozenset(retained)
-            query["continue"] = next_page
+        return frozenset(retained)
 
     async def _list_pvcs_at_risk(
         self, target: Target, timeout: float, *, with_used: bool

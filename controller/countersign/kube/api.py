@@ -102,12 +102,15 @@ class Api(Protocol):
         self,
         path: str,
         *,
+        selectors: Mapping[str, str] | None = None,
         accept: str = "application/json",
         timeout: float = 10,
         cached: bool = False,
         first_limit: int | None = None,
     ) -> AsyncGenerator[ListPage]:
-        """List a whole collection page by page.
+        """List a collection page by page.
+
+        `selectors` are the query parameters `labelSelector` and `fieldSelector`.
 
         To save memory, the size of a page in bytes is limited, unless it has only one object.
         `first_limit` lowers the number of objects in the first page.

@@ -126,6 +126,7 @@ class KubernetesApi:
         self,
         path: str,
         *,
+        selectors: Mapping[str, str] | None = None,
         accept: str = "application/json",
         timeout: float = 10,
         cached: bool = False,
@@ -143,7 +144,7 @@ class KubernetesApi:
                 raw = await self._request_bytes(
                     "GET",
                     path,
-                    query={"limit": str(limit), **rest},
+                    query={"limit": str(limit), **(selectors or {}), **rest},
                     accept=accept,
                     timeout=timeout,
                     most=_MAX_PAGE_BYTES if limit > 1 else 0,

@@ -7,17 +7,17 @@ second copy of the few records that a flood of others must not push out, such as
 from collections.abc import Iterator, Sequence
 from datetime import datetime
 from typing import Final
-from urllib.parse import urlencode
 
 from countersign.api.log_segment import COLLECTION
 from countersign.api.names import MANUAL
 from countersign.cli.cluster.kubectl import KubectlClient, KubectlError, list_if_allowed
+from countersign.cli.cluster.paged_list import PagedList
 from countersign.cli.console.program_name import get_program_name
 from countersign.decision_log.collector_formats import NoRecordError
 from countersign.decision_log.periods import Period
 from countersign.decision_log.stored.coverage import Gap, find_gaps
 from countersign.decision_log.stored.reader import ProcessProgress, ShareReader, StoredLog
-from countersign.kube.document import JsonObject, get_list, get_name, get_string
+from countersign.kube.document import JsonObject, get_list, get_name
 from countersign.kube.times import format_time
 from countersign.kube.words import format_truncated_list
 
@@ -52,14 +52,8 @@ def _list_segments(cluster: KubectlClient) -> Iterator[JsonObject]:
 
     All pages show the same moment, so records that are written meanwhile leave no gap in a chain.
     """
-    following = ""
-    while True:
-        query = urlencode({"limit": _PAGE_SIZE, "continue": following})
-        page = cluster.send_raw_request("get", f"{COLLECTION}?{query}")
+    for page in PagedList(cluster, COLLECTION, _PAGE_SIZE):
         yield from get_list(page, "items")
-        following = get_string(page, "metadata", "continue")
-        if not following:
-            return
 
 
 def find_complete_period(log: StoredLog, running: Sequence[str] | None) -> Period | None:

@@ -85,7 +85,7 @@ def test_rewritten_header_keeps_the_whole_name_and_all_owners(harness):
     assert list(filter(None, stored)) == [first._replace(has_gap=True)]
 
 
-def test_live_read_of_a_namespaces_entries_returns_all_pages_cut(harness):
+def test_live_read_of_a_namespaces_entries_returns_all_of_them_cut(harness):
     operator = start_operator(harness, [build_entry(number, "n" * 300) for number in range(120)])
     found = asyncio.run(operator.pruner.fetch_namespace_history_entries("payments"))
     assert [len(entry.place.name) for entry in found] == [253] * 120

@@ -54,7 +54,6 @@ from countersign.kube.api import METADATA_ONLY, Api, Clock, NotFoundError
 from countersign.kube.document import (
     Json,
     JsonObject,
-    get_list,
     get_name,
     get_string,
     parse_json,
@@ -157,16 +156,18 @@ class HistoryPruneReconciler:
     async def fetch_namespace_history_entries(self, namespace: str) -> list[HistoryEntry]:
         """List a namespace's history entries with a live read, since the watch may lag.
 
-        Raises ApiError.
+        Raises ApiError, MalformedObjectError.
         """
-        query = {"labelSelector": f"{LABEL_NAMESPACE}={namespace}", "limit": str(_PAGE_ENTRIES)}
+        pages = self._api.list_pages(
+            self.path,
+            selectors={"labelSelector": f"{LABEL_NAMESPACE}={namespace}"},
+            accept=METADATA_ONLY,
+            first_limit=_PAGE_ENTRIES,
+        )
         entries: list[HistoryEntry] = []
-        while True:
-            page = await self._api.get(self.path, query=query, accept=METADATA_ONLY)
-            entries += filter(None, map(parse_entry_for_cache, get_list(page, "items")))
-            if not (following := get_string(page, "metadata", "continue")):
-                return entries
-            query = {**query, "continue": following}
+        async for page in pages:
+            entries += filter(None, map(parse_entry_for_cache, page.objects))
+        return entries
 
     def get_deletion_time(self, uid: str) -> datetime | None:
         """When the deletion of this object was last recorded."""

@@ -10,11 +10,12 @@ import json
 from collections.abc import Collection, Iterable
 from contextlib import suppress
 from functools import partial
+from itertools import islice
 from math import ceil
 from typing import Any, Final
-from urllib.parse import urlencode
 
 from countersign.cli.cluster.kubectl import KubectlClient, KubectlError, run_concurrently
+from countersign.cli.cluster.paged_list import PagedList
 from countersign.features.undo.cli.read.history_store import find_history_store
 from countersign.features.undo.cli.read.live import (
     LARGE_KINDS,
@@ -32,7 +33,7 @@ from countersign.features.undo.cli.read.presence import (
     Unreadable,
 )
 from countersign.features.undo.history.entry import ObjectLocation
-from countersign.kube.document import JsonObject, get_name, get_namespace, get_string
+from countersign.kube.document import JsonObject, get_name, get_namespace
 
 _MAX_PAGE_SIZE: Final = 100
 _FIRST_PAGE_SIZE: Final = 20
@@ -129,23 +130,17 @@ class CachingClient(LiveObjectCache):
         self, collection: ObjectLocation, requested: set[ObjectLocation], **parameters: str
     ) -> None:
         """Caches the requested objects from a few pages. Only a complete list proves absence."""
-        page_size = _FIRST_PAGE_SIZE
-        continue_token = ""
-        for _ in range(ceil(len(requested) / _NAMES_PER_PAGE)):
-            query = urlencode({"limit": page_size, **parameters, "continue": continue_token})
-            try:
-                page = self.send_raw_request("get", f"{collection.collection_path}?{query}")
-            except KubectlError:
-                return
-            for document in list_items(page):
-                name = get_name(document)
-                place = collection._replace(namespace=get_namespace(document), name=name)
-                if place in requested:
-                    self._objects[place] = Present(document)
-            continue_token = get_string(page, "metadata", "continue")
-            if not continue_token:
-                for place in requested:
-                    self._objects.setdefault(place, Absent())
-                return
-            page_bytes = len(json.dumps(page))
-            page_size = min(ceil(page_size * _PAGE_BYTES / page_bytes), _MAX_PAGE_SIZE)
+        pages = PagedList(self, collection.collection_path, _FIRST_PAGE_SIZE, **parameters)
+        max_pages = ceil(len(requested) / _NAMES_PER_PAGE)
+        with suppress(KubectlError):
+            for page in islice(pages, max_pages):
+                for document in list_items(page):
+                    name = get_name(document)
+                    place = collection._replace(namespace=get_namespace(document), name=name)
+                    if place in requested:
+                        self._objects[place] = Present(document)
+                page_bytes = len(json.dumps(page))
+                pages.limit = min(ceil(pages.limit * _PAGE_BYTES / page_bytes), _MAX_PAGE_SIZE)
+        if pages.is_complete:
+            for place in requested:
+                self._objects.setdefault(place, Absent())

@@ -7,11 +7,12 @@ is an `ObjectLocation` without a name: one kind in one namespace, or in the whol
 from abc import ABC, abstractmethod
 from collections.abc import Collection, Iterable, Iterator, Mapping, Sequence
 from functools import partial
+from itertools import chain
 from typing import Final, NamedTuple
-from urllib.parse import urlencode
 
 from countersign.api.names import LABEL_KEPT
 from countersign.cli.cluster.kubectl import KubectlClient, KubectlError, run_concurrently
+from countersign.cli.cluster.paged_list import PagedList
 from countersign.features.undo.cli.read.kinds import ServedKinds
 from countersign.features.undo.cli.read.presence import (
     Absent,
@@ -65,27 +66,24 @@ def get_object_or_empty(cluster: KubectlClient, path: str) -> JsonObject:
 
 
 def list_all_pages(
-    cluster: KubectlClient, collection_path: str, selector: str = "", **parameters: str
+    cluster: KubectlClient,
+    collection_path: str,
+    selector: str = "",
+    *,
+    limit: int = _PAGE_SIZE,
+    **parameters: str,
 ) -> Iterator[JsonObject]:
     """Yields the objects of a collection, or none if the kind does not exist. Raises KubectlError.
 
-    `parameters` are added to the query, such as `fieldSelector` or the `limit` of a page.
+    `limit` is the size of a page. `parameters` are added to the query, such as `fieldSelector`.
     """
+    pages = PagedList(cluster, collection_path, limit, labelSelector=selector, **parameters)
     try:
-        yield from _list_served_kind(cluster, collection_path, labelSelector=selector, **parameters)
+        for page in pages:
+            yield from list_items(page)
     except KubectlError as error:
         if not error.is_not_found:
             raise
-
-
-def _list_served_kind(cluster: KubectlClient, path: str, **parameters: str) -> Iterator[JsonObject]:
-    continue_token = ""
-    while True:
-        query = urlencode({"limit": _PAGE_SIZE, **parameters, "continue": continue_token})
-        page = cluster.send_raw_request("get", f"{path}?{query}")
-        yield from list_items(page)
-        if not (continue_token := get_string(page, "metadata", "continue")):
-            return
 
 
 def list_items(page: JsonObject) -> Iterator[JsonObject]:
@@ -181,7 +179,8 @@ def read_collection(
             [place] = places
             return [cluster.send_raw_request("get", place.api_path)]
         names = {place.name for place in places}
-        listed = _list_served_kind(cluster, collection.collection_path)
+        pages = PagedList(cluster, collection.collection_path, _PAGE_SIZE)
+        listed = chain.from_iterable(map(list_items, pages))
         return [document for document in listed if get_name(document) in names]
     except KubectlError as error:
         if not error.is_not_found:

@@ -36,7 +36,7 @@ from countersign.presentation.printable import sanitize_line
 from countersign.rbac.evaluate import ANY
 
 _DEFINITIONS_PATH: Final = "/apis/apiextensions.k8s.io/v1/customresourcedefinitions"
-_DEFINITIONS_PER_PAGE: Final = "50"  # One can have a megabyte.
+_DEFINITIONS_PER_PAGE: Final = 50  # One can have a megabyte.
 _ANYTHING: Final = ObjectLocation(ANY, "", ANY, "", "")
 _COLLECTORS_FINALIZERS: Final = ("foregroundDeletion", "orphan")
 # A namespace says what it still has only in the message of its condition NamespaceContentRemaining.
