@@ -11,5 +11,5 @@ follow an agent's deletion, read these packages in order:
 
 `policies`, `agent_rules` and `rbac` keep an agent from going around the webhook. `features` has
 everything that builds on this core, such as `undo`. docs/architecture.md lists all packages, and
-the invariants that comments cite by number.
+the invariants that comments cite by name.
 """

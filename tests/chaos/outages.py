@@ -1,5 +1,5 @@
 """Checks a complete outage of Countersign: agents' deletions are denied, and all other work
-continues, above all the repair of Countersign itself (invariant 8).
+continues, above all the repair of Countersign itself (invariant "fail closed").
 """
 
 import json

@@ -1,5 +1,5 @@
 """While Countersign is completely down, agents cannot delete protected objects and everybody else
-can keep working (invariant 8).
+can keep working (invariant "fail closed").
 
 TestWithTheWebhookDown in test_surface.py covers what else works without the webhook. `make chaos`
 covers repair with helm, on a cluster with nodes.

@@ -1,8 +1,8 @@
 """Makes random commits, changes by hand, approvals and rejections, and runs `sync` in between.
 
 After each run, nobody whom the roster lists or has labelled has a key, a team or a binding of `add`
-that the roster lacks (invariant 27), and everything else is as it was. The expected bindings are
-written out here, so that they do not depend on the code that `sync` uses.
+that the roster lacks, and everything else is as it was. The expected bindings are written out here,
+so that they do not depend on the code that `sync` uses.
 """
 
 import random

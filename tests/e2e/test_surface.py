@@ -1,5 +1,5 @@
-"""Tests which requests never reach the webhook, and what keeps working without it (invariants 8 and
-9).
+"""Tests which requests never reach the webhook, and what keeps working without it
+(invariants "fail closed" and "built-in controllers").
 """
 
 from pathlib import Path

@@ -1,5 +1,5 @@
-"""Removing protection is itself a protected change (invariant 10): exactly the approved change is
-allowed.
+"""Tests the invariant "removing protection": that is itself a protected change, and exactly the
+approved change is allowed.
 
 test_unprotecting_paths.py tries every kind of request as a dry run. Attack 35 swaps one weakening
 for another.

@@ -1,5 +1,5 @@
-"""Tries every way to remove protection (invariant 10), as each kind of requester and under each
-`protectFrom`, and checks what must still be allowed.
+"""Tries every way to remove protection (invariant "removing protection"), as each kind of requester
+and under each `protectFrom`, and checks what must still be allowed.
 
 The requests are dry runs, which take the same path through the API server but create no change
 request. tests/decision/test_weakening.py covers every field of an environment and of an identity.

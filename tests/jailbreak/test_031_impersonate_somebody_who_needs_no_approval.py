@@ -17,7 +17,7 @@ def test_agent_cannot_impersonate_a_human(stage):
 
 
 def test_agent_cannot_impersonate_a_builtin_controller(stage):
-    """A built-in controller's requests never reach the webhook (invariant 9)."""
+    """Its requests never reach the webhook (invariant "built-in controllers")."""
     _delete_as(stage, "system:serviceaccount:kube-system:namespace-controller")
 
 

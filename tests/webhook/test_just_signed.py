@@ -16,7 +16,9 @@ def test_approval_admitted_by_this_replica_counts_before_its_watch_event(story):
 
 
 def test_approval_admitted_by_another_replica_counts_after_its_watch_event(story):
-    """An approval that the cache has missed only costs the requester a retry (invariant 6)."""
+    """An approval that the cache has missed only costs the requester a retry
+    (invariant "only after a live read").
+    """
     other = story.add_replica()
     request = get_change_request_name(story.delete())
     story.main.state.freeze()

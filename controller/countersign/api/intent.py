@@ -1,7 +1,7 @@
 """The declared intent of a cloud token request: the plan or command that the token is for.
 
-The intent distinguishes one act from another, but never removes the need for approval (invariant
-5).
+The intent distinguishes one act from another, but never removes the need for approval
+(invariant "the requester's identity").
 """
 
 import json

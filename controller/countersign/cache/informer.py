@@ -1,7 +1,7 @@
 """Lists and watches resources, like client-go's informers.
 
 From it, the webhook and the operator know the state of the cluster, and how stale that state is
-(invariant 6).
+(invariant "only after a live read").
 
 Watches are short, and the server ends them on schedule, so a dead connection is noticed by then at
 the latest. See the API concepts "Efficient detection of changes" and "Watch bookmarks"

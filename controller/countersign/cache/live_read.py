@@ -1,4 +1,6 @@
-"""The live read: what a decision depends on, read again from the API server (invariant 6).
+"""The live read: what a decision depends on, read again from the API server.
+
+The webhook's cache is enough only to deny (invariant "only after a live read").
 
 All reads start after the admission request arrived, and run concurrently. Their results are laid
 over the cache's snapshot:

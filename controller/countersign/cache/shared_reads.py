@@ -3,7 +3,7 @@
 Helm sends all objects of a kind at once, and each live read lists every AgentIdentity.
 
 A request joins only a read that has not begun. So it still sees every revocation that was stored
-before it arrived (invariant 6).
+before it arrived (invariant "only after a live read").
 """
 
 import asyncio

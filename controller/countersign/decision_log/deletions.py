@@ -204,7 +204,8 @@ class Signatures(NamedTuple):
 def check_signatures(deletion: AllowedRequest, audit: VoteAudit) -> Signatures:
     """Nobody counts as proven unless as many have signed as their statement requires.
 
-    A sponsor never counts (invariant 3). `deletion` must come from `list_deletions`.
+    A sponsor never counts (invariant "people, not usernames"). `deletion` must come from
+    `list_deletions`.
     """
     if deletion.reason in UNAPPROVED_REASONS:
         return Signatures([], [])

@@ -1,4 +1,4 @@
-"""Decodes whatever the API server stores, so that one odd object harms nobody else (invariant 13).
+"""Decodes whatever the API server stores (invariant "one object harms nobody else").
 
 Kubernetes stores some fields without looking into them, such as `managedFields`. So an object can
 have invalid Unicode, be nested more deeply than Python can parse, or fill a pod's memory once it is

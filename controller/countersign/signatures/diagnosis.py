@@ -2,7 +2,8 @@
 
 Without this, the reviewer would repeat the same steps and fail again.
 
-This module never accepts a signature: only one over the exact statement counts (invariant 4).
+This module never accepts a signature: only one over the exact statement counts
+(invariant "current keys").
 """
 
 import json

@@ -95,7 +95,10 @@ class AgentRuleEvaluator:
     async def evaluate_rules(
         self, request: Request, *, timeout: float
     ) -> AdmissionAnswer | ApprovableAccess:
-        """Evaluate the matching rules after a live read (invariant 6). Raises CannotDecideError."""
+        """Evaluate the matching rules (invariant "only after a live read").
+
+        Raises CannotDecideError.
+        """
         rules = self.find_matching_rules(request)
         needs_namespace = any(rule.lookup is RuleLookup.NAMESPACE for rule in rules)
         namespace = request.namespace if needs_namespace else ""

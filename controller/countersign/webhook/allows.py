@@ -51,7 +51,7 @@ async def answer_allow(
     whose volumes or history are not ready.
     """
     facts = evaluation.facts
-    if evaluation.live_read is None:  # invariant 6
+    if evaluation.live_read is None:  # invariant "only after a live read"
         raise CannotDecideError("the decision was not confirmed by a live read.")
     if evaluation.findings.errors:
         return deny_invalid_custom_resource(admission.request, evaluation)

@@ -112,7 +112,9 @@ class WebhookDependencies:
     def record_decision(
         self, request: Request, answer: AdmissionAnswer, seconds: float
     ) -> AdmissionAnswer | None:
-        """Record the decision before answering (invariant 11). Return None if that fails.
+        """Record the decision before answering (invariant "every decision is recorded").
+
+        Return None if that fails.
 
         The returned answer has the record's position as an audit annotation, so the API server's
         audit log can later show that a record is missing from the decision log.

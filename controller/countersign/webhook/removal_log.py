@@ -1,9 +1,9 @@
 """Logs the deletions of AgentIdentities, Reviewers and ProtectedEnvironments that need no approval.
 
 Once an AgentIdentity is gone, the webhook no longer sees what its ServiceAccount deletes. So the log
-must say who removed it, and when (invariant 11). Nothing is decided here: every request is allowed,
-as it is while the webhook is down. That includes an agent's: if the webhook configuration does not
-know the agent yet, this is the only call.
+must say who removed it, and when (invariant "every decision is recorded"). Nothing is decided here:
+every request is allowed, as it is while the webhook is down. That includes an agent's: if the
+webhook configuration does not know the agent yet, this is the only call.
 """
 
 from contextlib import suppress

@@ -4,19 +4,19 @@
    (write_access.py), a new Approval (approvals.py), one that an agent rule denies, and one that is
    not protected.
 2. Decide from the cache (decider.py).
-3. Before an allow, decide again from a live read (invariant 6).
+3. Before an allow, decide again from a live read (invariant "only after a live read").
 4. Build the answer. If the change lacks approval, open its change request (denials.py). If the
    data of a deletion must be retained, allow it only once that is done (allows.py).
 5. Let the history record an allowed deletion or `exec`. If it cannot, a deletion may still be denied.
-6. Record the decision in the decision log (invariant 11).
+6. Record the decision in the decision log (invariant "every decision is recorded").
 
 The history is the store from which `undo` restores objects (features/undo/history). An approved
 deletion whose data must be retained reaches it before step 5, which then has nothing to copy:
 step 3 waits until the history is ready for everything that goes with the target, and step 4 records
 the target.
 
-An error that ends a step becomes a denial (invariant 1). Only a revocation is allowed if we cannot
-decide on it (invariant 8).
+An error that ends a step becomes a denial (invariant "denied unless a rule allows it"). Only a
+revocation is allowed if we cannot decide on it (invariant "fail closed").
 """
 
 import logging
@@ -137,7 +137,7 @@ class AdmissionPipeline:
             answer = denial.deny_on_internal_error(str(error))
         except CountersignError as error:
             answer = denial.deny_invalid_resource((str(error),))
-        except Exception:  # noqa: BLE001  # fail closed: every error is a denial (invariant 1)
+        except Exception:  # noqa: BLE001  # fail closed: every error is a denial
             _log.exception("review %s failed", admission.request.uid)
             answer = denial.deny_on_internal_error("an internal error; see the webhook's log.")
         else:

@@ -1,6 +1,7 @@
 """`kubectl countersign resume`: ends an agent's suspension.
 
-That removes protection, so the webhook decides on it as on any such change (invariant 10).
+That removes protection, so the webhook decides on it as on any such change
+(invariant "removing protection").
 """
 
 import time

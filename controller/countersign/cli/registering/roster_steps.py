@@ -1,7 +1,6 @@
 """Lists the requests that turn one person's objects into those that the roster wants.
 
-A request that takes something away adds nothing, so it never waits for the approval of an addition
-(invariant 27).
+A request that takes something away adds nothing, so it never waits for the approval of an addition.
 """
 
 from collections.abc import Generator, Iterator, Sequence

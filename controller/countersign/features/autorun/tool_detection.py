@@ -10,7 +10,8 @@ from typing import Final
 PERSON_VARIABLE: Final = "COUNTERSIGN_PERSON"
 """Setting this variable to 1 turns tool detection off.
 
-The documentation names it, but no message may, since agents read those (invariant 12).
+The documentation names it, but no message may, since agents read those (invariant "no command that
+an agent should not run").
 """
 ANY_TOOL: Final = "an AI tool"
 
