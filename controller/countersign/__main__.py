@@ -9,7 +9,7 @@ import os
 import sys
 from collections.abc import Sequence
 from contextlib import suppress
-from typing import Final, TextIO
+from typing import Final, TextIO, override
 
 from countersign.app.features import (
     list_feature_commands,
@@ -155,6 +155,7 @@ class _FlushingStream(io.TextIOWrapper):
     invisible while we wait for its answer, and a child process's output would overtake ours.
     """
 
+    @override
     def write(self, text: str) -> int:
         length = super().write(text)
         self.flush()

@@ -29,7 +29,7 @@ import httpx
 import pytest
 
 from tests.controlplane import objects
-from tests.controlplane.api import OURS, Api, ApiError, ApiResponse, Json, path
+from tests.controlplane.api import Api, ApiError, ApiResponse, Json, path
 from tests.controlplane.cluster import Cluster, Person
 from tests.controlplane.people import REVIEWER_ROLE
 from tests.controlplane.sentinel import wait_for_admission_reload
@@ -467,11 +467,6 @@ def extract_first_line(text: str) -> str:
     ):
         text = re.sub(start, "", text, count=1, flags=re.DOTALL)
     return text.strip().split("\n", 1)[0]
-
-
-def qualify_resource_name(resource: str, name: str) -> str:
-    """Returns a name like `reviewers.kube-countersign.dev/bob`."""
-    return f"{resource}.{OURS}/{name}"
 
 
 def _decode_body(content: bytes) -> dict[str, Any]:

@@ -7,7 +7,7 @@ import re
 from dataclasses import dataclass
 from datetime import timedelta
 from enum import StrEnum
-from typing import Final
+from typing import Final, override
 
 TOKEN_LIFETIME: Final = timedelta(minutes=10)
 """The shortest token lifetime that Kubernetes allows, and the longest that Countersign allows."""
@@ -51,6 +51,7 @@ class CloudAccount:
     unsigned: bool = False
     """Whether the account may be used without approval."""
 
+    @override
     def __str__(self) -> str:
         return f"{self.namespace}/{self.name}"
 

@@ -18,7 +18,7 @@ from countersign.kube.cel import quote_string
 _CATEGORY: Final = "countersign"
 _UNSUPPORTED_KEYWORDS: Final = frozenset({"title", "$defs", "$ref", "anyOf", "const"})
 
-Schema = dict[str, Any]
+type Schema = dict[str, Any]
 
 # These annotations let GitOps tools create a missing CRD but never delete one, which would delete
 # every Approval (docs/installation/flux-or-argo-cd.md).

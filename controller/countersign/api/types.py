@@ -7,7 +7,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 from datetime import datetime, timedelta
 from enum import StrEnum
-from typing import Final
+from typing import Final, override
 
 from countersign.api.cloud import CloudAccount
 from countersign.api.dependents import Dependents
@@ -23,6 +23,7 @@ class GroupResource:
     group: str
     resource: str
 
+    @override
     def __str__(self) -> str:
         return f"{self.resource}.{self.group}" if self.group else self.resource
 

@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, Any, Final, Literal, NamedTuple
 if TYPE_CHECKING:
     from countersign.config.settings import Settings
 
-Hook = Literal[
+type Hook = Literal[
     # hook that extends the webhook: WebhookContext -> WebhookExtension (webhook/extension.py)
     "webhook",
     # hook that extends the operator: (OperatorContext, AdmissionCompiler) -> OperatorExtension

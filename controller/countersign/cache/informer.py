@@ -55,7 +55,7 @@ _ALWAYS_SERVED: Final = ("/api/v1/", API_ROOT)
 _CONFIG_PATHS: Final = frozenset(f"{API_ROOT}/{kind.resource}" for kind in CONFIG_KINDS)
 _EVENT_TYPES: Final = frozenset({"ADDED", "MODIFIED", "DELETED", "BOOKMARK"})
 
-Listener = Callable[[str, JsonObject], None]
+type Listener = Callable[[str, JsonObject], None]
 """A callback that receives the event type (ADDED, MODIFIED or DELETED) and the object.
 
 For a deletion that the watch missed, the object has only its name and namespace.

@@ -11,7 +11,7 @@ import threading
 from collections.abc import AsyncIterator
 from functools import partial
 from pathlib import Path
-from typing import Any, Final, cast
+from typing import Any, Final, cast, override
 
 import kopf
 from kopf._cogs.clients import api as kopf_api
@@ -27,6 +27,7 @@ _read_kopf_lines: Final = kopf_api.iter_jsonlines
 
 
 class _KopfConnectionInfo(kopf.ConnectionInfo):
+    @override
     def as_ssl_context(self) -> ssl.SSLContext:
         return allow_legacy_ca_certificates(super().as_ssl_context())
 

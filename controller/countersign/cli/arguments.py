@@ -13,7 +13,7 @@ from collections.abc import Callable, Collection, Sequence
 from contextlib import redirect_stderr, redirect_stdout
 from datetime import datetime, timedelta
 from functools import cache
-from typing import Final, NoReturn
+from typing import Final, NoReturn, override
 
 from countersign.cli.cluster.kubectl import Kubectl, KubectlError
 from countersign.cli.cluster.transient_errors import RETRY_PAUSES
@@ -46,6 +46,7 @@ class _ParserExit(SystemExit):
 class _Parser(argparse.ArgumentParser):
     """Attaches itself to the SystemExit that it raises, where `get_parser_of_command` finds it."""
 
+    @override
     def exit(self, status: int = 0, message: str | None = None) -> NoReturn:
         try:
             super().exit(status, message)
@@ -58,6 +59,7 @@ class _StoreLast(argparse.Action):
 
     _stored_in: argparse.Namespace | None = None
 
+    @override
     def __call__(
         self,
         _parser: argparse.ArgumentParser,
@@ -118,6 +120,7 @@ def build_parser_without_kubectl_flags(
         formatter_class=argparse.RawDescriptionHelpFormatter,
         allow_abbrev=False,
         add_help=add_help,
+        suggest_on_error=True,
     )
     parser.register("action", None, _StoreLast)  # For each argument that names no other action
     return parser
@@ -149,6 +152,7 @@ def build_subcommand_parser(
         prog=f"{get_program_name()} {name}",
         description=f"{description[:1].upper()}{description[1:]}.",
         allow_abbrev=False,
+        suggest_on_error=True,
     )
     parser.add_argument("what", choices=subcommands, help="the subcommand; each has its own --help")
     return parser

@@ -9,7 +9,7 @@ import ssl
 from collections.abc import Mapping
 from datetime import timedelta
 from pathlib import Path
-from typing import Annotated, Final, Literal
+from typing import Annotated, Final, Literal, override
 from urllib.parse import urlsplit
 
 from pydantic import (
@@ -306,13 +306,14 @@ class Settings(BaseSettings):
     """The longest time for which a passkey can be registered."""
 
     @classmethod
+    @override
     def settings_customise_sources(
         cls,
-        settings_cls: type[BaseSettings],  # noqa: ARG003  # unused, but pydantic-settings passes this argument by name
+        settings_cls: type[BaseSettings],
         init_settings: PydanticBaseSettingsSource,
-        env_settings: PydanticBaseSettingsSource,  # noqa: ARG003  # unused, but pydantic-settings passes this argument by name
-        dotenv_settings: PydanticBaseSettingsSource,  # noqa: ARG003  # unused, but pydantic-settings passes this argument by name
-        file_secret_settings: PydanticBaseSettingsSource,  # noqa: ARG003  # unused, but pydantic-settings passes this argument by name
+        env_settings: PydanticBaseSettingsSource,
+        dotenv_settings: PydanticBaseSettingsSource,
+        file_secret_settings: PydanticBaseSettingsSource,
     ) -> tuple[PydanticBaseSettingsSource, ...]:
         """The environment is an argument of `load_settings`, so no other source may add to it."""
         return (init_settings,)

@@ -1,7 +1,7 @@
 """Periods of time, and which of them a log covers."""
 
 from datetime import UTC, datetime, timedelta
-from typing import Final, NamedTuple
+from typing import Final, NamedTuple, override
 
 from countersign.decision_log.collector_formats import parse_timestamp
 from countersign.kube.document import JsonObject, get_string
@@ -16,6 +16,7 @@ class Period(NamedTuple):
     start: datetime = EARLIEST_TIME
     end: datetime = LATEST_TIME
 
+    @override
     def __str__(self) -> str:
         return f"{format_time(self.start)} to {format_time(self.end)}"
 

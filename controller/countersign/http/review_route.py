@@ -10,7 +10,7 @@ import time
 from collections.abc import Awaitable, Callable, Coroutine
 from dataclasses import dataclass, field
 from http import HTTPStatus
-from typing import Any, ClassVar, Final, Protocol
+from typing import Any, ClassVar, Final, Protocol, override
 
 from fastapi import APIRouter, Request, Response
 from fastapi.routing import APIRoute
@@ -37,8 +37,8 @@ When it is used up, only bodies up to _SMALL_BODY_BYTES are answered.
 
 _SMALL_BODY_BYTES: Final = 128 * 1024
 
-_Handler = Callable[[Request], Coroutine[Any, Any, Response]]
-AnswerUnreadable = Callable[[ReviewRequest, HTTPStatus], Awaitable[Response | None]]
+type _Handler = Callable[[Request], Coroutine[Any, Any, Response]]
+type AnswerUnreadable = Callable[[ReviewRequest, HTTPStatus], Awaitable[Response | None]]
 """Answers a review whose objects cannot be read.
 
 It receives the review's header and an HTTP error status. If it returns None, the API server gets
@@ -127,6 +127,7 @@ class ReviewRoute(APIRoute):
         options |= {"methods": set(), "operation_id": path}
         super().__init__(path + "{advice:subpath}", endpoint, **options)
 
+    @override
     def get_route_handler(self) -> _Handler:
         call_endpoint = super().get_route_handler()
         counters = self.counters
@@ -291,5 +292,6 @@ class _ReceivedRequest(Request):
         super().__init__(request.scope, request.receive)
         self._received = body
 
+    @override
     async def body(self) -> bytes:
         return self._received

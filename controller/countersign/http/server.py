@@ -15,7 +15,7 @@ from collections.abc import Mapping
 from contextlib import suppress
 from functools import partial
 from types import FrameType
-from typing import Any, Final
+from typing import Any, Final, override
 
 import uvicorn
 from starlette.types import ASGIApp
@@ -90,7 +90,8 @@ class HttpServer(uvicorn.Server):
     def is_in_burst(self) -> bool:
         return len(self.open) > _IDLE_CONNECTIONS
 
-    def handle_exit(self, sig: int, frame: FrameType | None) -> None:  # noqa: ARG002  (the signature of a signal handler)
+    @override
+    def handle_exit(self, sig: int, frame: FrameType | None) -> None:
         self.draining = True
         loop = asyncio.get_running_loop()
         loop.call_soon_threadsafe(
@@ -112,6 +113,7 @@ class AcceptProtocol(asyncio.Protocol):
     def __init__(self, web: HttpServer, **kwargs: Any) -> None:
         self._connection = Connection(web, **kwargs)
 
+    @override
     def connection_made(self, transport: asyncio.Transport) -> None:  # type: ignore[override]  # a listening socket always gives a full Transport
         self._connection.start_handshake(transport.get_extra_info("socket").dup())
         # This closes only uvicorn's descriptor. The duplicate keeps the TCP connection open.
@@ -177,6 +179,7 @@ class Connection(HttpToolsProtocol):
         self._timer.cancel()
         self.web.open.discard(self)
 
+    @override
     def connection_made(self, transport: asyncio.Transport) -> None:  # type: ignore[override]  # uvicorn narrows the parameter's type in the same way
         self._tls = transport
         if set_limits := getattr(transport, "set_read_buffer_limits", None):  # only with TLS
@@ -184,6 +187,7 @@ class Connection(HttpToolsProtocol):
         self.client_name = get_common_name(transport.get_extra_info("peercert"))
         super().connection_made(transport)
 
+    @override
     def data_received(self, data: bytes | memoryview) -> None:
         if self._unread > MAX_UNREAD_BYTES:
             self._close_connection()
@@ -191,6 +195,7 @@ class Connection(HttpToolsProtocol):
         self._unread += len(data)
         super().data_received(data)
 
+    @override
     def connection_lost(self, exc: Exception | None) -> None:
         self._remove_from_open_connections()
         super().connection_lost(exc)

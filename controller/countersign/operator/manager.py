@@ -33,7 +33,7 @@ _SHORTEST_PAUSE: Final = 0.1
 
 _log = logging.getLogger(__name__)
 
-ReconcileStep = Callable[[], Awaitable[datetime | None]]
+type ReconcileStep = Callable[[], Awaitable[datetime | None]]
 
 
 class Reconciler(Protocol):

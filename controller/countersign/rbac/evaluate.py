@@ -8,7 +8,7 @@ webhooks, those of clouds) do not count here.
 
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
-from typing import Final
+from typing import Final, override
 
 from countersign.presentation.printable import sanitize_line
 
@@ -34,6 +34,7 @@ class RoleRef:
     namespace: str
     name: str
 
+    @override
     def __str__(self) -> str:
         kind = "Role" if self.namespace else "ClusterRole"
         return f"{kind}/{sanitize_line(self.name)}"
@@ -51,6 +52,7 @@ class Binding:
     is_widened: bool = False
     """Whether the stored binding may grant less, because it could not be read."""
 
+    @override
     def __str__(self) -> str:
         kind, where = (
             ("RoleBinding", f" in {self.namespace}")

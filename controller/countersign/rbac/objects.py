@@ -35,7 +35,7 @@ _MAX_CACHED_NAME_BYTES: Final = 24 * 1024
 _BYTES_PER_NAME: Final = 100  # besides its characters
 _MAX_SHARED_SET_CHARACTERS: Final = 512
 
-_RuleFields = tuple[list[str], list[str], list[str], list[str], bool]
+type _RuleFields = tuple[list[str], list[str], list[str], list[str], bool]
 """The fields of a PolicyRule as JSON."""
 
 

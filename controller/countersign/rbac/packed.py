@@ -7,7 +7,7 @@ import json
 import zlib
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from dataclasses import dataclass
-from typing import Any, Final
+from typing import Any, Final, override
 
 _MAX_UNPACKED_CHARACTERS: Final = 1024
 
@@ -20,13 +20,16 @@ class Packed[T](Sequence[T]):
     length: int
     build: Callable[[Any], T]
 
+    @override
     def __len__(self) -> int:
         return self.length
 
+    @override
     def __iter__(self) -> Iterator[T]:
         for line in zlib.decompress(self.compressed_lines).decode().splitlines():
             yield self.build(json.loads(line))
 
+    @override
     def __getitem__(self, index: Any) -> Any:
         return tuple(self)[index]
 

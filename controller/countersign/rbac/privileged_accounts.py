@@ -48,7 +48,7 @@ KUBE_SYSTEM: Final = "kube-system"
 """The namespace of the built-in controllers' accounts."""
 ALL_ACCOUNTS: Final = ("*", "*")
 
-NamespacedName = tuple[str, str]
+type NamespacedName = tuple[str, str]
 """The namespace and the name of an account or a Role; `*` matches all."""
 
 BUILT_IN_ACCOUNTS: Final = frozenset(
@@ -311,7 +311,7 @@ class PrivilegedRole:
         return self.in_any_namespace or (self.takeover if in_privileged_namespace else None)
 
 
-SeverityKey = tuple[bool, bool, int, NamespacedName, str, str]
+type SeverityKey = tuple[bool, bool, int, NamespacedName, str, str]
 
 
 def rank_privilege_by_severity(

@@ -39,7 +39,7 @@ from countersign.rbac.privileged_accounts import (
     rank_privilege_by_severity,
 )
 
-_AccountsByNamespace = Mapping[str, Sequence[NamespacedName]]
+type _AccountsByNamespace = Mapping[str, Sequence[NamespacedName]]
 
 # A webhook replica may not query the index for days. Above this many invalidated namespaces, the
 # index recomputes them without waiting for a query.

@@ -1,7 +1,7 @@
 """Prometheus metrics of the webhook."""
 
 from collections.abc import Callable, Iterable, Mapping
-from typing import Final
+from typing import Final, override
 
 from prometheus_client import (
     CONTENT_TYPE_LATEST,
@@ -22,7 +22,7 @@ _BUCKETS: Final = (
     *(0.1, 0.25, 0.5, 1.0, 2.5, 5.0, 8.0),
 )
 
-Gauges = Callable[[], Mapping[str, float]]
+type Gauges = Callable[[], Mapping[str, float]]
 
 
 class PrometheusMetrics:
@@ -145,6 +145,7 @@ class _CallbackGauge(Collector):
         self._label = label
         self._read = read
 
+    @override
     def collect(self) -> Iterable[Metric]:
         family = GaugeMetricFamily(self._name, self._help, labels=[self._label])
         for value, number in self._read().items():

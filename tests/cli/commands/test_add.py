@@ -196,6 +196,8 @@ def test_existing_reviewer_is_found_by_username_whatever_its_object_name(keys):
     [
         (["add"], "the following arguments are required: what"),
         (["add", "robot"], "invalid choice: 'robot'"),
+        (["add", "reviwer"], "maybe you meant 'reviewer'?"),
+        (["add", "agent", "bot", "--dry-run=clinet"], "maybe you meant 'client'?"),
         (["add", "reviewer", "bob"], "--keys --renew is required"),
         (
             ["add", "reviewer", "bob", "--keys", "x", "--replace", "--team", "sre"],

@@ -4,7 +4,7 @@ from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import replace
 from datetime import datetime
 from functools import partial
-from typing import Final, NamedTuple
+from typing import Final, NamedTuple, override
 
 from countersign.api.names import GROUP, RBAC
 from countersign.api.types import AgentIdentity, Cluster, Mode, ProtectedEnvironment, SubjectKind
@@ -39,6 +39,7 @@ class UnreachableQuorum(NamedTuple):
     needed: int
     eligible: tuple[str, ...]
 
+    @override
     def __str__(self) -> str:
         eligible = ", ".join(self.eligible) or "none"
         return f"agent {self.agent} in environment {self.environment}. Reviewers needed: {self.needed}. Eligible: {eligible}."

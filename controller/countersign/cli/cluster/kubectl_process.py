@@ -8,7 +8,7 @@ from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from functools import partial
 from threading import Thread
-from typing import IO, TYPE_CHECKING, Final, NamedTuple, cast
+from typing import IO, TYPE_CHECKING, Final, NamedTuple, cast, override
 
 from countersign.cli.cluster.kubectl_text import drop_log_lines, parse_error_text
 from countersign.cli.cluster.status import UNREACHABLE, Status
@@ -117,6 +117,7 @@ class _PipeReader(Thread):
         """How many characters have already been shown to the user."""
         self.start()
 
+    @override
     def run(self) -> None:
         with suppress(ValueError):  # Ctrl-C closes the pipe
             while some := self._pipe.read1():

@@ -24,8 +24,8 @@ from countersign.cli.cluster.kubectl import KubectlClient
 from countersign.cli.reviewing.request_names import GET_OPEN_REQUESTS
 from countersign.kube.errors import CountersignError
 
-NameSource = Callable[[KubectlClient], list[str]]
-NameSources = Mapping[str, NameSource]
+type NameSource = Callable[[KubectlClient], list[str]]
+type NameSources = Mapping[str, NameSource]
 """By command, the function that lists the names that it takes."""
 
 

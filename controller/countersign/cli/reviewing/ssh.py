@@ -143,7 +143,7 @@ def _build_ssh_config_flags() -> Sequence[str]:
     except ImportError, KeyError:
         return ()
     file = Path.home() / ".ssh/config"
-    return ("-F", str(file) if _is_file(file) else "none")
+    return ("-F", str(file) if file.is_file() else "none")
 
 
 def _find_private_key_paths(settings: Sequence[tuple[str, str]]) -> Iterator[Path]:
@@ -156,7 +156,7 @@ def _find_private_key_paths(settings: Sequence[tuple[str, str]]) -> Iterator[Pat
     for file in (signs_commits, *named):
         if file and not file.startswith(_LITERAL_KEY_PREFIXES):
             half = _derive_private_key_path(file)
-            if _is_file(half) or _is_file(_derive_public_key_path(half)):
+            if half.is_file() or _derive_public_key_path(half).is_file():
                 yield half
 
 
@@ -174,7 +174,7 @@ def _load_key_pair(private_path: Path) -> LocalSshKey:
     The private key file itself need not exist. Raises CountersignError.
     """
     public = _derive_public_key_path(private_path)
-    private = private_path if _is_file(private_path) else None
+    private = private_path if private_path.is_file() else None
     if not (private or os.path.lexists(public)):
         raise CountersignError(
             f"There is no key file {private_path}. Specify an SSH key file, such as ~/.ssh/id_ed25519."
@@ -207,10 +207,6 @@ def _read_public_key_file(file: Path) -> bytes:
     if len(content) > MAX_KEY_FILE_BYTES:
         raise OSError(0, f"it is longer than {MAX_KEY_FILE_BYTES // 1024} KiB")
     return content
-
-
-def _is_file(path: Path) -> bool:
-    return os.path.isfile(path)  # noqa: PTH113  # pathlib raises an error if permission is denied
 
 
 def sign_request_text(request_text: str, signature_namespace: str, key: LocalSshKey) -> str:

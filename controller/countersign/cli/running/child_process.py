@@ -153,7 +153,7 @@ def find_credential_files(home: Path) -> list[str]:
 
     The child process can read them regardless of its environment.
     """
-    return [f"~/{name}" for name in _CREDENTIAL_FILES if _is_reachable(home / name)]
+    return [f"~/{name}" for name in _CREDENTIAL_FILES if (home / name).exists()]
 
 
 def find_cluster_credential_files(home: Path, kubeconfigs: str) -> list[str]:
@@ -168,16 +168,12 @@ def find_cluster_credential_files(home: Path, kubeconfigs: str) -> list[str]:
             *map(Path, filter(None, kubeconfigs.split(os.pathsep))),
             _POD_TOKEN_FILE,
         )
-        if _is_reachable(path)
+        if path.exists()
     ]
     return [
         f"~/{path.relative_to(home)}" if path.is_relative_to(home) else str(path)
         for path in dict.fromkeys(found)
     ]
-
-
-def _is_reachable(path: Path) -> bool:
-    return os.path.exists(path)  # noqa: PTH110  # pathlib raises an error if the user may not enter the folder
 
 
 def may_hand_off_to_another_process(program_name: str) -> bool:

@@ -6,7 +6,7 @@ the whole log, and then checks the proofs.
 
 from collections import defaultdict
 from dataclasses import dataclass, field
-from typing import NamedTuple
+from typing import NamedTuple, override
 
 from countersign.api.outcomes import COUNTED, ReviewerVerdict
 from countersign.api.types import Cluster
@@ -23,6 +23,7 @@ class LoggedVote(NamedTuple):
     reviewer: str
     verdict: str
 
+    @override
     def __str__(self) -> str:
         return f"{self.reviewer}: {self.verdict} {self.request}"
 

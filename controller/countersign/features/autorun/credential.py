@@ -14,7 +14,7 @@ from collections.abc import Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass
 from pathlib import Path
-from typing import Final
+from typing import Final, override
 
 from countersign.cli.cluster.current_context import load_current_context
 from countersign.cli.cluster.kubectl import Kubectl, KubectlError, disable_kuberc
@@ -61,9 +61,11 @@ class _SilentKubectl(Kubectl):
         super().__init__(flags)
         self._files = files
 
+    @override
     def list_kubeconfig_files(self) -> Sequence[str]:
         return self._files
 
+    @override
     def run_text(self, *arguments: str) -> str:
         try:
             command = self.build_command_line(*arguments)

@@ -15,7 +15,7 @@ from countersign.features.autorun import json_text
 from countersign.features.autorun.paths import abbreviate_home_path
 from countersign.kube.errors import CountersignError
 
-_Changes = Mapping[tuple[str, ...], str | None]
+type _Changes = Mapping[tuple[str, ...], str | None]
 _BOM: Final = "\ufeff"
 # Captures NAME and the value, with its quotes if any, from `export NAME="value"  # comment`.
 # `export` and the comment are optional.

@@ -26,7 +26,7 @@ from countersign.features.autorun.plan import read_file_if_exists
 from countersign.features.autorun.settings import ToolSettings
 from countersign.kube.document import get_mapping
 
-Values = dict[tuple[str, ...], str]
+type Values = dict[tuple[str, ...], str]
 _KUBECONFIG_VARIABLES: Final = ("KUBECONFIG", "KUBE_CONFIG_PATH")
 """Terraform's providers read only KUBE_CONFIG_PATH."""
 _ENV_FILE: Final = ("env", "CLAUDE_ENV_FILE")

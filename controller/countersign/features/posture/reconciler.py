@@ -12,6 +12,7 @@ import logging
 from collections.abc import Callable, Iterable, Mapping, Sequence
 from contextlib import suppress
 from dataclasses import dataclass
+from itertools import batched
 from typing import Final
 
 from countersign.api.names import GROUP, VERSION
@@ -242,8 +243,7 @@ class PostureReconciler:
         answers: dict[RbacRequest, bool] = {}
         for user in users:
             rest = [request for request in requests if not answers.get(request)]
-            for begin in range(0, len(rest), _MAX_CONCURRENT_REVIEWS):
-                part = rest[begin : begin + _MAX_CONCURRENT_REVIEWS]
+            for part in batched(rest, _MAX_CONCURRENT_REVIEWS, strict=False):
                 results = await asyncio.gather(
                     *(self._is_allowed(user, request) for request in part)
                 )

@@ -71,7 +71,7 @@ _PAUSES_UNTIL_LOADED: Final = 12
 
 _log = logging.getLogger(__name__)
 
-RepairCallback = Callable[[Repair], None]
+type RepairCallback = Callable[[Repair], None]
 
 
 class _Coverage(NamedTuple):

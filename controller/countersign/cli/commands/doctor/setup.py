@@ -69,8 +69,8 @@ class ClusterObjects:
     now: datetime
 
 
-ClusterCheck = Callable[[ClusterObjects], Iterable[Finding]]
-WorkstationCheck = Callable[[], Iterable[Finding]]
+type ClusterCheck = Callable[[ClusterObjects], Iterable[Finding]]
+type WorkstationCheck = Callable[[], Iterable[Finding]]
 
 
 def check_humans_require_approval(environments: Sequence[JsonObject]) -> Finding:

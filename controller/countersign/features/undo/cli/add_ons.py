@@ -14,7 +14,7 @@ from countersign.features.undo.cli.plan.step import UndoStep
 from countersign.features.undo.history.entry import ObjectLocation
 from countersign.kube.document import JsonObject, get_list, get_mapping, get_string
 
-FindObject = Callable[[ObjectLocation], JsonObject | None]
+type FindObject = Callable[[ObjectLocation], JsonObject | None]
 """Returns an object as it will be after the undo: None if it is absent, and {} if unreadable."""
 
 # People write "never" as zero, or as a long time, such as 8760h.

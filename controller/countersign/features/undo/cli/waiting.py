@@ -10,7 +10,7 @@ go on. The other functions raise CountersignError.
 
 from collections.abc import Callable, Mapping, Sequence
 from itertools import count
-from typing import Final
+from typing import Final, override
 
 from countersign.api.advance_retention import AdvanceRetention, read_advance_retention
 from countersign.cli.cluster.kubectl import KubectlError
@@ -65,6 +65,7 @@ class DeletionStuckError(CountersignError):
         super().__init__()
         self.held = held
 
+    @override
     def __str__(self) -> str:
         if all(held.is_doomed for held in self.held):
             return "Its namespace is still terminating."

@@ -2,7 +2,7 @@
 
 import asyncio
 import logging
-from typing import Final, NamedTuple, Protocol
+from typing import Final, NamedTuple, Protocol, override
 
 from prometheus_client import CollectorRegistry, Counter
 
@@ -49,6 +49,7 @@ class HistoryWriteFailure(NamedTuple):
             return "the history has not answered in time"
         return "the history could not be written"
 
+    @override
     def __str__(self) -> str:
         if self.is_metadata_dropped or not self.status:
             return self.description

@@ -6,6 +6,7 @@ written, and so keep the volume from being retained.
 """
 
 from collections.abc import Iterable, Sequence
+from itertools import batched
 from typing import Final, NamedTuple
 
 from countersign.api.deletion_triggers import ARGO_CD_TRACKING_ID, MEMBERS, sets_time_to_live
@@ -204,11 +205,10 @@ def _fit_manifests(manifests: Sequence[Json], omitted: list[str]) -> list[Json]:
     fitting = list(manifests)
     sizes = [len(render_canonical_json(each["metadata"])) for each in manifests]
     largest_first = sorted(range(len(sizes)), key=lambda index: -sizes[index])
-    step = len(sizes) // 10 + 1
-    for start in range(0, len(sizes), step):
+    for tenth in batched(largest_first, len(sizes) // 10 + 1, strict=False):
         if len(compress_body(fitting)) <= _MAX_PACKED_BYTES:
             break
-        for index in largest_first[start : start + step]:
+        for index in tenth:
             manifest = manifests[index]
             metadata = {"name": get_name(manifest), "namespace": get_namespace(manifest)}
             fitting[index] = {**manifest, "metadata": metadata}

@@ -9,6 +9,7 @@ import logging
 from collections.abc import Awaitable, Callable, Iterable, Sequence
 from datetime import datetime
 from http import HTTPStatus
+from itertools import batched
 from typing import Final, NamedTuple
 
 from countersign.api.advance_retention import LABEL_VALUE, AdvanceRetention
@@ -401,8 +402,7 @@ async def run_in_order[T](values: Iterable[T], action: Callable[[T], Awaitable[o
 async def run_in_batches[T, R](values: Sequence[T], action: Callable[[T], Awaitable[R]]) -> list[R]:
     """Like `run_in_order`, but it runs several actions concurrently, and returns the results."""
     results: list[R | BaseException] = []
-    for start in range(0, len(values), _MAX_CONCURRENT_WRITES):
-        batch = values[start : start + _MAX_CONCURRENT_WRITES]
+    for batch in batched(values, _MAX_CONCURRENT_WRITES, strict=False):
         results += await asyncio.gather(*map(action, batch), return_exceptions=True)
     _raise_worst([result for result in results if isinstance(result, BaseException)])
     return [result for result in results if not isinstance(result, BaseException)]

@@ -8,7 +8,7 @@ from collections.abc import Iterator, Sequence
 
 from countersign.kube.document import Json, JsonObject, get_mapping, get_string
 
-_FieldPath = tuple[str, ...]
+type _FieldPath = tuple[str, ...]
 
 
 def _list_paths(tree: JsonObject, path: _FieldPath = ()) -> Iterator[_FieldPath]:

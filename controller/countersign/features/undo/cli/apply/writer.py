@@ -10,7 +10,7 @@ import re
 from collections.abc import Iterable, Sequence
 from contextlib import suppress
 from functools import partial
-from itertools import count
+from itertools import batched, count
 from typing import Final
 
 from countersign.api.names import RBAC
@@ -109,8 +109,8 @@ class Writer:
         steps = [step for step in steps if step.place not in self._written]
         updates = [step for step in self.drop_failed(steps) if step.action in _UPDATES]
         run_concurrently(*(partial(self._check_pods, step) for step in updates))
-        for start in range(0, len(steps), _BATCH_SIZE):
-            saved = self._save(self.drop_failed(steps[start : start + _BATCH_SIZE]))
+        for batch in batched(steps, _BATCH_SIZE, strict=False):
+            saved = self._save(self.drop_failed(batch))
             run_concurrently(*(partial(apply_and_count, step) for step in saved))
 
     def _check_pods(self, step: UndoStep) -> None:

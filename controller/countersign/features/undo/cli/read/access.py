@@ -32,7 +32,7 @@ _COLLECTION_PATHS: Final = {
     "protectedenvironments": f"/apis/{API_VERSION}/protectedenvironments",
     **{plural: objects.build_rbac_path(plural) for plural in objects.COLLECTIONS},
 }
-_Collection = Mapping[tuple[str, str], JsonObject]
+type _Collection = Mapping[tuple[str, str], JsonObject]
 
 
 class _ParsedRbac(NamedTuple):

@@ -12,7 +12,7 @@ from contextlib import suppress
 from functools import partial
 from itertools import islice
 from math import ceil
-from typing import Any, Final
+from typing import Any, Final, override
 
 from countersign.cli.cluster.kubectl import KubectlClient, KubectlError, run_concurrently
 from countersign.cli.cluster.paged_list import PagedList
@@ -73,6 +73,7 @@ class CachingClient(LiveObjectCache):
             raise KubectlError(str(answer), answer.answer, answer.status)
         return answer
 
+    @override
     def read_objects(self, places: Collection[ObjectLocation]) -> LiveObjects:
         """Returns the live state of each object, from the cache if possible.
 

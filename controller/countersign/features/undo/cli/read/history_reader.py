@@ -11,7 +11,8 @@ import re
 from collections.abc import Iterable, Iterator, Mapping, Sequence
 from datetime import datetime
 from functools import cached_property
-from typing import Final, NamedTuple
+from itertools import batched
+from typing import Final, NamedTuple, override
 
 from countersign.api.history import LABEL_NAMESPACE, LABEL_SECOND
 from countersign.api.names import ANNOTATION_ENVIRONMENTS, LABEL_HISTORY
@@ -265,6 +266,7 @@ class TolerantHistoryReader(HistoryReader):
         self.unread: set[str] = set()
         """The names of the entries whose bodies could not be read."""
 
+    @override
     def _read_sealed_bodies(self, entries: Sequence[HistoryEntry]) -> None:
         try:
             if not self.unread:  # Stop after one failure, or each row would wait for it again.
@@ -293,8 +295,8 @@ def _build_selectors(scope: HistoryScope) -> list[str]:
 
 
 def _select_in_batches(label: str, values: Sequence[str]) -> Iterator[str]:
-    for start in range(0, len(values), _MAX_NAMES_PER_SELECTOR):
-        yield f"{label} in ({','.join(values[start : start + _MAX_NAMES_PER_SELECTOR])})"
+    for batch in batched(values, _MAX_NAMES_PER_SELECTOR, strict=False):
+        yield f"{label} in ({','.join(batch)})"
 
 
 def _unpack_body(entry: HistoryEntry, packed: str, why_missing: str) -> RecordedChange:

@@ -5,6 +5,7 @@ then cannot say that its resource is `certificates`, the name under which the hi
 """
 
 from functools import cache
+from typing import override
 
 from countersign.features.undo.cli.read.history import CLUSTER_SCOPE, History, build_scope
 from countersign.features.undo.cli.read.history_reader import HistoryReader
@@ -24,6 +25,7 @@ class RecordedKinds(ServedKinds):
         self._history = history
         self._search_once = cache(self._search)
 
+    @override
     def _find_unserved(self, group: str, kind: str, namespace: str) -> ObjectLocation | None:
         place = super()._find_unserved(group, kind, namespace)
         return place or self._search_once(group, kind, namespace)
