@@ -61,7 +61,7 @@ jobs:
       - uses: actions/setup-python@5fda3b95a4ea91299a34e894583c3862153e4b97 # v7.0.0
         with: {python-version-file: .python-version}
       - uses: actions/setup-go@b7ad1dad31e06c5925ef5d2fc7ad053ef454303e # v7.0.0
-        with: {go-version: "1.26", cache: false}
+        with: {go-version: "1.27", cache: false}
       - run: make test-dist
       - uses: actions/upload-artifact@bbbca2ddaa5d8feaa63e36b76fdaad77386f024f # v7.0.0
         with: {name: wheel, path: dist/*.whl, if-no-files-found: error}
@@ -234,7 +234,7 @@ jobs:
       - run: python .github/name-owner "$GITHUB_REPOSITORY"
       - run: .github/bundle-plugin
       - uses: actions/setup-go@b7ad1dad31e06c5925ef5d2fc7ad053ef454303e # v7.0.0
-        with: {go-version: "1.26", cache: false}
+        with: {go-version: "1.27", cache: false}
       - name: Install it with krew, and start it
         env:
           KREW_NO_UPGRADE_CHECK: "1"

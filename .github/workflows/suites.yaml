@@ -29,7 +29,7 @@ jobs:
       - uses: actions/setup-python@5fda3b95a4ea91299a34e894583c3862153e4b97 # v7.0.0
         with: {python-version-file: .python-version}
       - uses: actions/setup-go@b7ad1dad31e06c5925ef5d2fc7ad053ef454303e # v7.0.0
-        with: {go-version: "1.26", cache: false}
+        with: {go-version: "1.27", cache: false}
       - name: Keep what takes long to compile
         if: matrix.suite == 'conformance' || startsWith(matrix.suite, 'e2e')
         uses: actions/cache@27d5ce7f107fe9357f9df03efb73ab90386fccae # v5.0.5
