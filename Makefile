@@ -1,4 +1,4 @@
-# `make` alone lists the targets, in the groups and the order of this file. Everything that a fresh machine lacks is installed into .venv and ~/.cache/countersign.
+# `make` alone lists the targets, in the groups and the order of this file. Everything that a fresh machine lacks is installed into .venv, build and ~/.cache/countersign.
 
 SHELL := /bin/sh
 .DEFAULT_GOAL := help
@@ -20,13 +20,18 @@ endif
 VENV := .venv
 PY := $(VENV)/bin/python
 STAMP := $(VENV)/.installed
+# The tests' cel-expr-python and atheris have no wheels for a newer Python.
+TEST_PYTHON := $(shell read -r version <.python-version; echo $$version)
 # Checks, tests and the product's processes get an empty home, and only the variables that isolate.py names.
 ISOLATE := $(PY) -I tests/runner/isolate.py
 RUN = $(ISOLATE) $(PY) -m
 PYTEST = $(RUN) pytest
-PIP := $(PY) -m pip install --quiet --disable-pip-version-check
-# uv needs a fifth of pip's time. But it does not read pip's settings: where these name a mirror, pip takes over.
-install = $(VENV)/bin/uv pip install --quiet --python $(PY) $(1) || $(PIP) $(1)
+# The demo and `make up` need few of the tests' packages, so they have an environment of their own. It takes the first of these versions that the PATH has.
+DEMO_PYTHON ?= 3.15,3.14
+DEMO_VENV := build/demo-venv
+DEMO_PY := $(DEMO_VENV)/bin/python
+DEMO_STAMP := $(DEMO_VENV)/.installed-$(DEMO_PYTHON)
+DEMO_RUN := $(DEMO_PY) -I tests/runner/isolate.py $(DEMO_PY) -m
 # Named by what they are not, so that no new suite is forgotten.
 ON_A_CLUSTER := tests/e2e tests/jailbreak
 NOT_UNIT := $(ON_A_CLUSTER) tests/release
@@ -49,20 +54,20 @@ SECONDS ?= 60
 
 ##@ Start here
 
-demo: venv ## Shows the main job: an agent's deletion is denied, and a second person approves it; PLAIN=1: without the plugin
-	@$(RUN) tests.demo
+demo: $(DEMO_STAMP) ## Shows the main job: an agent's deletion is denied, and a second person approves it; PLAIN=1: without the plugin
+	@$(DEMO_RUN) tests.demo
 
 # What is quick comes first, and the first failure ends it.
 test: lint types imports unit-fast essential ## Runs lint, types and most unit tests, and on a real API server the main job and the chief attacks
 
-up: venv ## Starts a local cluster with Countersign for you to try
-	@$(RUN) tests.controlplane up
+up: $(DEMO_STAMP) ## Starts a local cluster with Countersign for you to try
+	@$(DEMO_RUN) tests.controlplane up
 
-down: venv ## Stops that cluster, and removes its state
-	@$(RUN) tests.controlplane down
+down: $(DEMO_STAMP) ## Stops that cluster, and removes its state
+	@$(DEMO_RUN) tests.controlplane down
 
-logs: venv ## Updates that cluster's logs in .cluster/logs, and lists them
-	@$(RUN) tests.controlplane logs
+logs: $(DEMO_STAMP) ## Updates that cluster's logs in .cluster/logs, and lists them
+	@$(DEMO_RUN) tests.controlplane logs
 
 help: ## Prints this list
 	@awk -F ':.*## ' '/^##@ / { printf "%s%s:\n", gap, substr($$0, 5); gap = "\n" } /^[a-z0-9-]+:.*## / { printf "  make %-14s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)
@@ -166,7 +171,7 @@ bench: venv ## Measures latency, CPU and memory; BENCH='memory history' for some
 
 # Only `make docs` and `make audit` need these packages. tests/docs checks links and navigation without them.
 $(VENV)/.docs $(VENV)/.audit: $(VENV)/.%: requirements-%.lock $(STAMP)
-	@$(call install,--require-hashes -r $<)
+	@tests/runner/make-venv $(VENV) $(TEST_PYTHON) requirements-dev.lock $<
 	@touch $@
 
 # With --strict, a package that PyPI's database does not answer for is a failure too.
@@ -209,24 +214,18 @@ compare-builds: venv ## Checks that two builds of the image give the same bytes 
 
 venv: $(STAMP) ## Installs the locked Python packages into .venv
 
-# The tests' cel-expr-python and atheris have no wheels for a newer Python.
-PYTHON_VERSION := $(shell read -r version <.python-version; echo $$version)
-HAS_WHEELS := import sys; sys.exit("%d.%d" % sys.version_info[:2] != "$(PYTHON_VERSION)")
-
-$(STAMP): requirements-dev.lock pyproject.toml .python-version
-	@python=$$(for candidate in python$(PYTHON_VERSION) python3 python; do \
-		"$$candidate" -c 'import ensurepip, venv; $(HAS_WHEELS)' >/dev/null 2>&1 && echo "$$candidate" && break; \
-	done); \
-	if [ -z "$$python" ] && [ ! -x $(PY) ]; then \
-		echo "No Python $(PYTHON_VERSION) with its venv module is in the PATH, and our locked packages are for that version. Install it: uv python install $(PYTHON_VERSION), or https://www.python.org/downloads/" >&2; exit 1; \
-	fi; \
-	[ -x $(PY) ] || { echo "Making $(VENV) with $$python (once, half a minute)"; "$$python" -m venv $(VENV); }
-	@$(PY) -c '$(HAS_WHEELS)' || { echo "$(VENV) needs Python $(PYTHON_VERSION). Remove that folder, and run make again." >&2; exit 1; }
-	@[ -x $(VENV)/bin/uv ] || sed -n '/^uv==/,/# via/p' requirements-dev.lock | $(PIP) --require-hashes -r /dev/stdin
-	@$(call install,--require-hashes -r requirements-dev.lock) || \
-		{ echo "If a wheel is missing above, as on Alpine or an Intel Mac, use Debian or Ubuntu in a virtual machine." >&2; exit 1; }
-	@$(call install,--no-deps -e .)
+$(STAMP): requirements-dev.lock pyproject.toml .python-version $(PY)
+	@tests/runner/make-venv $(VENV) $(TEST_PYTHON) requirements-dev.lock
 	@touch $@
+
+# The image's packages, and the HTTP client of tests/controlplane.
+$(DEMO_STAMP): requirements.lock requirements-dev.lock pyproject.toml $(DEMO_PY)
+	@sed -nE '/^(httpx|httpcore)==/,/# via/p' requirements-dev.lock | \
+		tests/runner/make-venv $(DEMO_VENV) $(DEMO_PYTHON) requirements.lock /dev/stdin
+	@touch $@
+
+# These are links. If their Python is gone, as after the cache was emptied, the environment is made again.
+$(PY) $(DEMO_PY):
 
 # Without Chromium, only the tests that need it fail, and say what to do.
 browser: venv

@@ -55,5 +55,5 @@ def test_make_isolates_every_command_that_runs_tests_or_the_product():
     printed = subprocess.check_output(
         command, cwd=ROOT, env={"PATH": os.environ["PATH"]}, text=True
     )
-    starts = re.findall(r"(\S*) *\.venv/bin/(?:python -m|lint-imports)", printed)
+    starts = re.findall(r"(\S*?) *\S*venv/bin/(?:python -m|lint-imports)", printed)
     assert set(starts) == {"tests/runner/isolate.py"}
