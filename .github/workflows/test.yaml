@@ -28,6 +28,17 @@ jobs:
         if: failure()
         run: tail -n 200 build/logs-*/*.log
 
+  demo:
+    name: the main job with the plugin on Python 3.15
+    runs-on: ubuntu-24.04
+    timeout-minutes: 15
+    steps:
+      - uses: actions/checkout@3d3c42e5aac5ba805825da76410c181273ba90b1 # v7.0.1
+        with: {persist-credentials: false}
+      - uses: actions/setup-python@5fda3b95a4ea91299a34e894583c3862153e4b97 # v7.0.0
+        with: {python-version: "3.15"}
+      - run: make demo DEMO_PYTHON=3.15 PACE=0
+
   kind:
     name: the main job and a restore of PostgreSQL, on kind
     runs-on: ubuntu-24.04
