@@ -1,9 +1,12 @@
 """Builds CEL, the expression language of Kubernetes admission.
 
-User input only ever ends up in string literals.
+Write an expression as plain CEL, with `cel`. The other functions are for expressions whose shape
+depends on the cluster, such as one condition for each environment. User input only ever ends up in
+string literals.
 """
 
 from collections.abc import Iterable, Mapping, Sequence
+from string.templatelib import Interpolation, Template
 from typing import Any, Final
 
 FALSE: Final = "false"
@@ -16,6 +19,40 @@ _UNESCAPED_CHARACTERS: Final = frozenset(
 
 
 _SHORT_ESCAPES: Final = {"\n": "\\n", "\t": "\\t"}
+
+_PLACEHOLDER: Final = "\0"
+
+
+def cel(template: Template) -> str:
+    """Render a template of plain CEL as an expression of one line.
+
+    `{NAME}` inserts a Python value as a literal. `{NAME:cel}` inserts another expression, in
+    parentheses. CEL's own braces are doubled: `{{}}` is an empty map. A line that begins with `//`
+    is a comment, and is dropped.
+
+    Raises ValueError for a comment that contains a value, or that follows code on its line. The
+    latter would hide the rest of the expression once the lines are joined.
+    """
+    lines = [line.strip() for line in _PLACEHOLDER.join(template.strings).splitlines()]
+    code = " ".join(line for line in lines if line and not line.startswith("//"))
+    if "//" in code:
+        raise ValueError(f"a CEL comment needs a line of its own: {code!r}")
+    expression, *fixed_parts = code.split(_PLACEHOLDER)
+    if len(fixed_parts) != len(template.interpolations):
+        raise ValueError(f"a CEL comment cannot contain a value: {code!r}")
+    for interpolation, fixed_part in zip(template.interpolations, fixed_parts, strict=True):
+        expression += _render_interpolation(interpolation) + fixed_part
+    return expression
+
+
+def _render_interpolation(interpolation: Interpolation[object]) -> str:
+    match interpolation:
+        case Interpolation(value, conversion=None, format_spec=""):
+            return render_constant(value)
+        case Interpolation(str(expression), conversion=None, format_spec="cel"):
+            return f"({expression})"
+        case _:
+            raise TypeError(f"{interpolation.expression} is neither a plain value nor CEL text")
 
 
 def quote_string(value: str) -> str:
