@@ -47,8 +47,8 @@ def read_admission_objects(cluster):
     url = _life.get_chart_values(cluster)["outOfCluster"]["url"].removesuffix("validate")
     is_our_url = f'hook.clientConfig.?url.orValue("").startsWith("{url}")'
     is_our_service = (
-        '(hook.clientConfig.?service.namespace.orValue("") == "countersign")'
-        ' && (hook.clientConfig.?service.name.orValue("") == "countersign-webhook")'
+        'hook.clientConfig.?service.namespace.orValue("") == "countersign"'
+        ' && hook.clientConfig.?service.name.orValue("") == "countersign-webhook"'
     )
     owner = cluster.api.get(path("clusterroles", "countersign-operator"))
     replacements = {

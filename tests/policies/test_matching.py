@@ -215,9 +215,6 @@ class TestCombiningExpressions:
         assert evaluate(cel.join_with_and(*parts)) is all(values)
         assert evaluate(cel.negate(cel.join_with_or(*parts))) is not any(values)
 
-    def test_empty_username_list_compiles_to_false(self):
-        assert matching.build_username_in_cel([]) == "false"
-
 
 class TestRequesterClassification:
     @pytest.mark.parametrize(
@@ -239,9 +236,9 @@ class TestRequesterClassification:
         said = [
             evaluate(expression, request=request)
             for expression in (
-                matching.build_is_human_cel(),
-                matching.build_is_machine_cel(),
-                matching.build_is_builtin_controller_cel(),
+                matching.IS_HUMAN,
+                matching.IS_MACHINE,
+                matching.IS_BUILTIN_CONTROLLER,
             )
         ]
         assert said == [human, machine, builtin]

@@ -12,10 +12,9 @@ from countersign.agent_rules.pods import has_node_access
 from countersign.agent_rules.rule import Finding, RuleContext, RuleFilterInputs
 from countersign.decision.identify import SERVICE_ACCOUNT_PREFIX, Agent, Human
 from countersign.decision.request import Request
-from countersign.kube.cel import quote_string
+from countersign.kube.cel import cel
 from countersign.kube.document import get_mapping
-from countersign.kube.terms import NAMESPACE, CelTerm, make_variable_term
-from countersign.policies.matching import USERNAME
+from countersign.kube.terms import CelTerm, make_variable_term
 from countersign.rbac.assess import build_service_account_user
 from countersign.rbac.privileged_accounts import (
     BUILT_IN_ACCOUNTS,
@@ -152,26 +151,29 @@ def build_privileged_account_cel_filter(
     """
 
     def render_filter_cel(inputs: RuleFilterInputs) -> str:
-        # CEL has no `let`, so `[value].exists(name, …)` binds a value to a variable. Here,
-        # `name` is the ServiceAccount's name.
-        namespace = NAMESPACE.cel
         listed = {*inputs.privileged_accounts.accounts, *inputs.agents} - BUILT_IN_ACCOUNTS
         is_listed = inputs.render_namespaced_name_match_cel(listed, "name")
-        # Matching the suffix `-controller` keeps the CEL expression shorter than listing every
-        # ServiceAccount name. The webhook then checks which of the matching accounts are really
-        # built-in controllers. An admission policy that replaces the webhook denies them all.
         others = {name for _, name in BUILT_IN_ACCOUNTS if not name.endswith("-controller")}
-        is_built_in = f'{namespace} == "{KUBE_SYSTEM}" && (name.endsWith("-controller") || {inputs.render_in_list_cel(others, "name")})'
-        conditions = [is_listed, is_built_in]
+        is_privileged = cel(t"""
+            {is_listed:cel}
+            // Matching the suffix is shorter than listing every name. The webhook then checks which
+            // of the matching accounts are really built-in controllers. An admission policy that
+            // replaces the webhook denies them all.
+            || request.?namespace.orValue("") == {KUBE_SYSTEM}
+              && (name.endsWith("-controller") || name in {sorted(others)})
+        """)
         if check_authorizer:
-            check = f'authorizer.serviceAccount({namespace}, name).group("").resource(what).namespace({namespace}).check("delete")'
-            may_delete = f'["persistentvolumeclaims", "namespaces"].exists(what, [{check}].exists(it, it.allowed() || it.errored()))'
-            conditions.append(may_delete)
-        is_other = (
-            f'{USERNAME} != {quote_string(SERVICE_ACCOUNT_PREFIX)} + {namespace} + ":" + name'
-        )
-        return (
-            f'[{account.cel}].exists(name, name != "" && {is_other} && ({" || ".join(conditions)}))'
-        )
+            is_privileged = cel(t"""
+                {is_privileged:cel}
+                || ["persistentvolumeclaims", "namespaces"].exists(what,
+                  [authorizer.serviceAccount(request.?namespace.orValue(""), name).group("").resource(what).namespace(request.?namespace.orValue("")).check("delete")]
+                    .exists(it, it.allowed() || it.errored()))
+            """)
+        return cel(t"""
+            // CEL has no `let`, so `[value].exists(name, …)` binds a value to a variable.
+            [{account.cel:cel}].exists(name, name != ""
+              && request.userInfo.?username.orValue("") != {SERVICE_ACCOUNT_PREFIX} + request.?namespace.orValue("") + ":" + name
+              && {is_privileged:cel})
+        """)
 
     return render_filter_cel

@@ -17,9 +17,8 @@ from countersign.api.deletion_triggers import (
     Member,
 )
 from countersign.api.protected_kinds import DATA_KINDS
-from countersign.kube.cel import join_with_or
+from countersign.kube.cel import cel
 from countersign.kube.terms import NEW, OLD, CelTerm, join_terms_with_or, make_constant_term
-from countersign.policies.data_deletion import RETENTION, has_non_retain_policy
 
 
 def list_rules(extra_triggers: Sequence[DeletionTrigger] = ()) -> tuple[AgentRule, ...]:
@@ -59,9 +58,10 @@ def _render_may_hold_data(inputs: RuleFilterInputs) -> str:
     kinds = {*DATA_KINDS, *inputs.listed_kinds, *inputs.data_owners.kinds}
     names = {f"{kind.resource}.{kind.group}" for kind in kinds}
     uids = {uid for _, uid in inputs.data_owners.objects}
-    is_owner = join_with_or(
-        inputs.render_in_list_cel(names, 'kind + "." + request.resource.group'),
-        inputs.render_in_list_cel(uids, OLD.get_field("metadata.uid").cel),
-        has_non_retain_policy(OLD, f"spec.{RETENTION}.whenDeleted").cel,
-    )
-    return f"({is_owner})"
+    is_data_kind = inputs.render_in_list_cel(names, 'kind + "." + request.resource.group')
+    is_data_owner = inputs.render_in_list_cel(uids, 'oldObject.?metadata.uid.orValue("")')
+    return cel(t"""
+        {is_data_kind:cel}
+        || {is_data_owner:cel}
+        || oldObject.?spec.persistentVolumeClaimRetentionPolicy.whenDeleted.orValue("Retain") != "Retain"
+    """)

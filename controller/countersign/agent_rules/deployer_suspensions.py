@@ -1,9 +1,10 @@
 """Determines whether an agent itself suspended a Flux or Argo CD object.
 
-The object cannot prove it, since the requester controls its managedFields (invariant 5). So the
-history proves it. If a change of the spec leaves the object suspended, the name of its history
-entry is derived from the requester and the new generation. `was_sync_suspended_by_requester` looks
-up these names, from the current generation backwards.
+The object cannot prove it, since the requester controls its managedFields
+(invariant "the requester's identity"). So the history proves it. If a change of the spec leaves the
+object suspended, the name of its history entry is derived from the requester and the new
+generation. `was_sync_suspended_by_requester` looks up these names, from the current generation
+backwards.
 """
 
 from collections.abc import Awaitable, Callable

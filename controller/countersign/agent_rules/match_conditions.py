@@ -32,7 +32,7 @@ from countersign.kube.cel import FALSE, quote_string_list
 from countersign.kube.document import Json
 from countersign.kube.terms import ALWAYS, IS_NEW, NAMESPACE, NEW
 from countersign.policies.agent_label import list_kinds_that_get_agent_label
-from countersign.policies.matching import build_is_human_cel, build_is_shared_agent_cel
+from countersign.policies.matching import IS_HUMAN, build_is_shared_agent_cel
 from countersign.policies.objects import (
     AdmissionObject,
     ClusterConfig,
@@ -50,7 +50,7 @@ from countersign.policies.webhooks.destructive_requests import (
     list_extra_protected_kinds,
     protects_workloads,
 )
-from countersign.policies.webhooks.entry import build_webhook_entry, match_agents
+from countersign.policies.webhooks.entry import build_webhook_entry, exclude_agents, match_agents
 from countersign.policies.webhooks.finalizers import (
     build_custom_group_rules,
     match_evading_update,
@@ -90,7 +90,7 @@ class _ResourceOperation(NamedTuple):
     operation: str
 
 
-_RulesWithOperations = Sequence[tuple[AgentRule, frozenset[_ResourceOperation]]]
+type _RulesWithOperations = Sequence[tuple[AgentRule, frozenset[_ResourceOperation]]]
 
 
 @dataclass(frozen=True, slots=True)
@@ -261,11 +261,6 @@ def _build_cloud_webhooks_for_humans(
         for row in RULES
         if row.cloud
     ]
-    others = (
-        [build_named_match_condition("not-an-agent", f"!({agent_shards[0].match_cel})")]
-        if len(agent_shards) == 1
-        else []
-    )
     for name, accounts in (
         ("people-cloud", strict),
         ("people-cloud-trial", _list_protected_cloud_accounts(holding) - strict),
@@ -280,13 +275,13 @@ def _build_cloud_webhooks_for_humans(
             )
             uses = build_named_match_condition(
                 "a-person-uses-a-cloud-account",
-                f"{build_is_human_cel()} && {known.render_in_list_cel(places)} && [{_RESOURCE_CEL}].exists(kind, {meets})",
+                f"{IS_HUMAN} && {known.render_in_list_cel(places)} && [{_RESOURCE_CEL}].exists(kind, {meets})",
             )
             made = build_webhook_entry(
                 cluster_config,
                 name,
                 _build_resource_rules(rows),
-                [uses, *others],
+                [uses, *exclude_agents(agent_shards)],
                 fail_open=accounts is not strict,
             )
             yield (
@@ -494,16 +489,13 @@ def _render_rule_match_cel(
         by_operations.setdefault(
             tuple(sorted(each.operation for each in operations if each[:2] == ask[:2])), set()
         ).add(ask)
-    kinds = " || ".join(
-        _render_operation_match_cel(each, others) for each in by_operations.values()
-    )
-    return " && ".join(
-        [
-            f"({kinds})",
-            *([] if agent_rule.when is ALWAYS else [agent_rule.when.cel]),
-            *([agent_rule.narrow(inputs)] if agent_rule.narrow else []),
-        ]
-    )
+    kinds = [_render_operation_match_cel(each, others) for each in by_operations.values()]
+    conditions = [kinds[0] if len(kinds) == 1 else f"({' || '.join(kinds)})"]
+    if agent_rule.when is not ALWAYS:
+        conditions.append(agent_rule.when.cel)
+    if agent_rule.narrow:
+        conditions.append(f"({agent_rule.narrow(inputs)})")
+    return " && ".join(conditions)
 
 
 def _render_operation_match_cel(

@@ -13,7 +13,7 @@ from countersign.api.names import LABEL_AGENT, RBAC
 from countersign.api.types import Target
 from countersign.decision.identify import Agent, get_service_account_namespace
 from countersign.decision.request import Request, UserInfo
-from countersign.kube.cel import quote_string, quote_string_list
+from countersign.kube.cel import cel
 from countersign.kube.document import get_alteration, get_list, get_string
 from countersign.kube.terms import IS_NEW, NEW, OLD, CelTerm, has_field_changed
 from countersign.rbac.assess import build_service_account_groups
@@ -61,9 +61,7 @@ AGGREGATES: Final = (
 GAINS_SUBJECT: Final = NEW.get_field("subjects", []).exists(
     "one", lambda one: IS_NEW | ~one.is_in(OLD.get_field("subjects", []))
 )
-_RULE_WRITES_CEL: Final = (
-    f"rule.?verbs.orValue([]).exists(verb, verb in {quote_string_list(CHANGING_VERBS)})"
-)
+_RULE_WRITES_CEL: Final = cel(t"rule.?verbs.orValue([]).exists(verb, verb in {CHANGING_VERBS})")
 
 
 def evaluate_role(context: RuleContext) -> Finding:
@@ -164,15 +162,26 @@ def _grant_covers_privileged_account(context: RuleContext) -> bool:
 
 def render_privileged_role_cel(inputs: RuleFilterInputs) -> str:
     """Return CEL that checks whether the role may grant dangerous permissions."""
-    impersonates = 'rule.?verbs.orValue([]).exists(verb, verb.startsWith("impersonate"))'
-    return f"object.rules.exists(rule, {impersonates} || {_render_grants_any_permission_cel(list_privileged_permissions(inputs.listed_kinds))} || {_render_privileged_namespace_cel(inputs)} && {_render_grants_any_permission_cel(TAKEOVER_PERMISSIONS)})"
+    permissions = list_privileged_permissions(inputs.listed_kinds)
+    return cel(t"""
+        object.rules.exists(rule,
+          rule.?verbs.orValue([]).exists(verb, verb.startsWith("impersonate"))
+          || {_render_grants_any_permission_cel(permissions):cel}
+          || {_render_privileged_namespace_cel(inputs):cel} && {_render_grants_any_permission_cel(TAKEOVER_PERMISSIONS):cel})
+    """)
 
 
 def render_privileged_binding_cel(inputs: RuleFilterInputs) -> str:
     """Return CEL that checks whether the binding's role may grant dangerous permissions."""
-    name, privileged_accounts = "object.roleRef.name", inputs.privileged_accounts
-    wide = f"{inputs.render_in_list_cel(privileged_accounts.any_namespace_roles, name)} || {_render_privileged_namespace_cel(inputs)} && {inputs.render_in_list_cel(privileged_accounts.cluster_wide_roles - privileged_accounts.any_namespace_roles, name)}"
-    return f'(object.roleRef.kind == "ClusterRole" ? {wide} : {inputs.render_namespaced_name_match_cel(privileged_accounts.roles, name)})'
+    name = "object.roleRef.name"
+    privileged = inputs.privileged_accounts
+    other_roles = privileged.cluster_wide_roles - privileged.any_namespace_roles
+    return cel(t"""
+        object.roleRef.kind == "ClusterRole"
+        ? {inputs.render_in_list_cel(privileged.any_namespace_roles, name):cel}
+          || {_render_privileged_namespace_cel(inputs):cel} && {inputs.render_in_list_cel(other_roles, name):cel}
+        : {inputs.render_namespaced_name_match_cel(privileged.roles, name):cel}
+    """)
 
 
 def render_pod_grant_cel(inputs: RuleFilterInputs) -> str:
@@ -195,8 +204,11 @@ def _render_grant_cel(inputs: RuleFilterInputs, rule_cel: str, roles: Collection
     namespaced_roles = {(role.namespace, role.name) for role in roles if role.namespace}
     binds_cluster_role = inputs.render_in_list_cel(cluster_roles, name)
     binds_role = inputs.render_namespaced_name_match_cel(namespaced_roles, name)
-    binds = f'object.roleRef.kind == "ClusterRole" ? {binds_cluster_role} : {binds_role}'
-    return f"(has(object.roleRef) ? ({binds}) : object.rules.exists(rule, {rule_cel}))"
+    return cel(t"""
+        has(object.roleRef)
+        ? (object.roleRef.kind == "ClusterRole" ? {binds_cluster_role:cel} : {binds_role:cel})
+        : object.rules.exists(rule, {rule_cel:cel})
+    """)
 
 
 def _render_privileged_namespace_cel(inputs: RuleFilterInputs) -> str:
@@ -220,14 +232,13 @@ def _render_grants_any_permission_cel(permissions: Iterable[RbacPermission]) -> 
     gathered: dict[tuple[str, tuple[str, ...]], set[str]] = {}
     for (group, resource), granted in verbs_by_resource.items():
         gathered.setdefault((group, tuple(sorted(granted))), set()).add(resource)
-    table = quote_string(
-        ";".join(
-            f"{group} {','.join(sorted(kinds))} {','.join(verbs)}"
-            for (group, verbs), kinds in gathered.items()
-        )
+    table = ";".join(
+        f"{group} {','.join(sorted(kinds))} {','.join(verbs)}"
+        for (group, verbs), kinds in gathered.items()
     )
-    fields = (
-        f'rule.?{field}.orValue([]).exists(one, one == "*" || one in right.split(" ")[{at}].split(","))'
-        for at, field in enumerate(("apiGroups", "resources", "verbs"))
-    )
-    return f'{table}.split(";").exists(right, {" && ".join(fields)})'
+    return cel(t"""
+        {table}.split(";").exists(right,
+          rule.?apiGroups.orValue([]).exists(one, one == "*" || one in right.split(" ")[0].split(","))
+          && rule.?resources.orValue([]).exists(one, one == "*" || one in right.split(" ")[1].split(","))
+          && rule.?verbs.orValue([]).exists(one, one == "*" || one in right.split(" ")[2].split(",")))
+    """)

@@ -109,7 +109,7 @@ class RuleFilterInputs:
         """Return CEL that checks whether `name_cel`, in the request's namespace, is in `names`.
 
         The name `*` stands for all objects in its namespace. If `names` is too long, the CEL
-        matches more objects.
+        matches more objects. It has no parentheses of its own.
         """
         whole_namespaces = {namespace for namespace, name in names if name == "*"}
         singles = {(namespace, name) for namespace, name in names if name != "*"}
@@ -117,7 +117,7 @@ class RuleFilterInputs:
         is_single = self.render_in_list_cel({"/".join(each) for each in singles}, qualified_cel)
         if is_single == TRUE:  # That list is too long, so try the names without their namespaces.
             is_single = self.render_in_list_cel({name for _, name in singles}, name_cel)
-        return f"({self.render_in_list_cel(whole_namespaces)} || {is_single})"
+        return f"{self.render_in_list_cel(whole_namespaces)} || {is_single}"
 
 
 @dataclass(frozen=True, slots=True)

@@ -15,12 +15,12 @@ from countersign.decision.decide import find_latest_change_request
 from countersign.decision.identify import is_shared_agent
 from countersign.decision.own_work import names_requester_as_creator
 from countersign.decision.request import Operation
-from countersign.kube.cel import quote_string
+from countersign.kube.cel import cel
 from countersign.kube.document import get_string
 from countersign.kube.terms import NEW, OLD, CelTerm
 from countersign.kube.times import parse_optional_time
 from countersign.policies.matching import USERNAME
-from countersign.policies.metadata import CREATOR, build_is_copy_cel
+from countersign.policies.metadata import CREATOR, WAS_COPY
 from countersign.signatures.statement import Act
 
 # Deleting Secrets of these types needs no approval: Helm deletes old release Secrets in each
@@ -45,9 +45,12 @@ ERASES: Final = ~OLD.get_field("type").is_in(_EXEMPT_SECRET_TYPES) & _OLD_DATA.e
 
 def render_requester_is_not_creator_cel(inputs: RuleFilterInputs) -> str:
     """Return CEL that checks that the requester did not create the Secret, or is shared."""
-    is_labelled = f"{quote_string(LABEL_AGENT)} in oldObject.metadata.?labels.orValue({{}})"
-    is_foreign = f"!({is_labelled} && {CREATOR.old_value} == {USERNAME} && !({build_is_copy_cel('oldObject')}))"
-    return f"({is_foreign} || {inputs.is_shared_cel})"
+    return cel(t"""
+        !({LABEL_AGENT} in oldObject.metadata.?labels.orValue({{}})
+          && {CREATOR.old_value:cel} == {USERNAME:cel}
+          && !{WAS_COPY:cel})
+        || {inputs.is_shared_cel:cel}
+    """)
 
 
 def evaluate_secret_erasure(context: RuleContext) -> Finding:

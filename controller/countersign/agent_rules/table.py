@@ -43,7 +43,7 @@ from countersign.api.protected_kinds import CRDS, NAMESPACES, PVCS
 from countersign.api.types import GroupResource, Target
 from countersign.decision.labels import FINALIZER_PROTECTED_KINDS
 from countersign.decision.own_work import CONTROLLER_MANAGERS, is_pvc_from_controller
-from countersign.kube.cel import quote_string_list
+from countersign.kube.cel import cel
 from countersign.kube.decoder import get_dropped_oddity
 from countersign.kube.terms import (
     IS_NEW,
@@ -115,11 +115,15 @@ def _removes_protective_finalizer(finalizer: CelTerm) -> CelTerm:
 
 def _gains_controller_manager() -> CelTerm:
     """Whether an update makes `is_pvc_from_controller` true. Unreadable `managedFields` may."""
-    is_controller = f'entry.?manager.orValue("") in {quote_string_list(CONTROLLER_MANAGERS)}'
-    has_field = 'entry.?fieldsV1[?"f:spec"][?"f:accessModes"].hasValue()'
-    test = f"metadata.?managedFields.orValue([]).exists(entry, {is_controller} && {has_field})"
+    is_controller = cel(t"""
+        entry.?manager.orValue("") in {CONTROLLER_MANAGERS}
+        && entry.?fieldsV1[?"f:spec"][?"f:accessModes"].hasValue()
+    """)
     return CelTerm(
-        f"object.{test} && !oldObject.{test}",
+        cel(t"""
+            object.metadata.?managedFields.orValue([]).exists(entry, {is_controller:cel})
+            && !oldObject.metadata.?managedFields.orValue([]).exists(entry, {is_controller:cel})
+        """),
         lambda scope: (
             (is_pvc_from_controller(scope["object"]) or get_dropped_oddity(scope["object"]))
             and not is_pvc_from_controller(scope["oldObject"])

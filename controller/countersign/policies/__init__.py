@@ -4,7 +4,8 @@ These files only build objects. Start with `build_admission_objects` in
 operator/protection/compile.py, which calls them in order. Its inputs are our custom resources and
 the `ClusterConfig` of `objects.py`. `matching.py` translates identities and selectors into CEL,
 `shards.py` spreads the agents over several CEL expressions, and `objects.py` has the constructors
-that wrap such expressions in admission objects.
+that wrap such expressions in admission objects. Fixed expressions stand as plain CEL, in the
+templates of kube/cel.py.
 
 - `webhooks/` builds the webhook configuration, which selects the requests that the webhook decides.
   `webhook_split.py` and `revocations.py` supply parts of it. The API server enforces the policies

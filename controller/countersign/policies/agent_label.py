@@ -19,7 +19,7 @@ An update that changes nothing gets no label, so that `kubectl diff` and Terrafo
 show the label as a change.
 """
 
-from collections.abc import Iterable, Sequence
+from collections.abc import Iterable, Mapping, Sequence
 from itertools import accumulate
 from typing import Final
 
@@ -38,15 +38,7 @@ from countersign.decision.labels import (
     REMOVABLE_KEYS,
     select_environments_tracking_human_creators,
 )
-from countersign.kube.cel import (
-    FALSE,
-    TRUE,
-    build_cel_lookup_table,
-    build_cel_table_lookup,
-    join_with_and,
-    quote_string,
-    quote_string_list,
-)
+from countersign.kube.cel import FALSE, TRUE, build_cel_lookup_table, build_cel_table_lookup, cel
 from countersign.kube.document import Json
 from countersign.policies import desired_metadata, metadata, reserved_keys
 from countersign.policies.label_webhook import build_label_webhook_configuration
@@ -61,11 +53,8 @@ from countersign.policies.objects import (
     build_match_constraints,
     build_mutating_policy,
     build_named_match_condition,
-    build_operation_in_cel,
-    build_resource_in_cel,
     build_rules_for_kinds,
     build_validating_policy,
-    build_variable,
 )
 from countersign.policies.shards import MAX_SHARD_LENGTH, MAX_SHARDS, AgentShard
 
@@ -130,11 +119,11 @@ def build_label_policies(
         agent = agent_shards[0].match_cel
     else:
         agent = FALSE
-    variables = [
-        *build_agent_identity_cel_variables("agents", agent_shards),
-        build_variable("agent", "variables.agents.size() > 0"),
-        *metadata.build_shared_cel_variables(cluster_config),
-    ]
+    variables = {
+        **build_agent_identity_cel_variables(agent_shards),
+        "agent": "variables.agents.size() > 0",
+        **metadata.build_shared_cel_variables(cluster_config),
+    }
     made = _build_validating_policy(cluster_config, agent, variables, known, kinds, environments)
     frame = build_match_constraints(
         *build_rules_for_kinds([*kinds, *(GroupResource("", each) for each in NAMESPACES)], _WRITES)
@@ -152,47 +141,35 @@ def build_label_policies(
     ]
 
 
-def build_agent_identity_cel_variables(
-    variable_name: str, agent_shards: Sequence[AgentShard]
-) -> list[Json]:
+def build_agent_identity_cel_variables(agent_shards: Sequence[AgentShard]) -> dict[str, str]:
     """Build the CEL variables that find which AgentIdentities in these shards match the requester.
 
-    The last one is `variable_name`. It holds the names of those AgentIdentities.
+    The last one, `agents`, holds the names of those AgentIdentities.
     """
-    parts, found = [], []
+    variables = {}
+    found = []
     for index, shard in enumerate(agent_shards):
         if shard.named:
-            parts.append(build_variable(f"{variable_name}Named{index}", shard.username_table_cel))
-        found.append(
-            by_name := shard.build_matching_identity_names_cel(
-                f"variables.{variable_name}Named{index}"
-            )
-        )
+            variables[f"agentsNamed{index}"] = shard.username_table_cel
+        by_name = shard.build_matching_identity_names_cel(f"variables.agentsNamed{index}")
+        found.append(by_name)
         if shard.others:
             others = ", ".join(
-                f'({matches}) ? {quote_string(name)} : ""'
+                cel(t'{matches:cel} ? {name} : ""')
                 for name, matches in sorted(shard.others.items())
             )
-            parts.append(
-                build_variable(
-                    f"{variable_name}Others{index}",
-                    f'[{others}].filter(name, name != "" && !(name in {by_name}))',
-                )
+            variables[f"agentsOthers{index}"] = (
+                f'[{others}].filter(name, name != "" && !(name in {by_name}))'
             )
-            found.append(f"variables.{variable_name}Others{index}")
-    return [
-        *parts,
-        build_variable(
-            variable_name,
-            " + ".join(each for each in found if each != "[]") or '[""].filter(name, false)',
-        ),
-    ]
+            found.append(f"variables.agentsOthers{index}")
+    names = " + ".join(each for each in found if each != "[]")
+    return {**variables, "agents": names or '[""].filter(name, false)'}
 
 
 def _build_validating_policy(
     cluster_config: ClusterConfig,
     is_agent_cel: str,
-    variables: Sequence[Json],
+    variables: Mapping[str, str],
     identities: Sequence[AgentIdentity],
     kinds: Sequence[GroupResource],
     environments: Sequence[ProtectedEnvironment],
@@ -211,28 +188,33 @@ def _build_validating_policy(
         *build_rules_for_kinds(statuses, ["UPDATE"]),
         *(_CANNOT_CARRY_LABEL if kinds else ()),
     ]
-    noted = f"has(object.metadata) && {metadata.CREATOR.new_value} != ''"
-    concerned = f"{is_agent_cel} || object != null && ({metadata.IS_NAMESPACE} || request.resource.group == '{GROUP}' || {noted})"
-    tables = [
-        build_variable(f"sponsors{index}", each)
-        for index, each in enumerate(_build_sponsor_cel_lookup_tables(identities))
-    ]
-    sponsors = " + ".join(
-        build_cel_table_lookup(f"variables.{each['name']}", "name") for each in tables
-    )
-    borrowed = quote_string_list(
-        identity.meta.name for identity in identities if identity.sponsor_from_username
-    )
-    sponsor = f"({sponsors}).join(', ') + (name in {borrowed} ? {USERNAME} : '')"
+    concerned = cel(t"""
+        {is_agent_cel:cel}
+        || object != null
+          && ({metadata.IS_NAMESPACE:cel}
+            || request.resource.group == {GROUP}
+            || has(object.metadata) && {metadata.CREATOR.new_value:cel} != "")
+    """)
+    tables = {
+        f"sponsors{index}": table
+        for index, table in enumerate(_build_sponsor_cel_lookup_tables(identities))
+    }
+    sponsors = " + ".join(build_cel_table_lookup(f"variables.{table}", "name") for table in tables)
+    borrowed = [identity.meta.name for identity in identities if identity.sponsor_from_username]
+    sponsor_names = cel(t"""
+        variables.agents
+          .map(name, {sponsors:cel}.join(", ") + (name in {borrowed} ? {USERNAME:cel} : ""))
+          .filter(text, text != "").join(", ")
+    """)
     spec = {
         "failurePolicy": "Fail",
         "matchConstraints": build_match_constraints(*rules),
         "matchConditions": [build_named_match_condition("an-agent-or-a-mark", concerned)],
-        "variables": [
-            *variables,
-            *tables,
-            metadata.build_new_owner_references_variable(cluster_config),
-        ],
+        "variables": {
+            **variables,
+            **tables,
+            "owners": metadata.build_new_owner_references_cel(cluster_config),
+        },
         "validations": [
             *metadata.build_label_and_annotation_validations(
                 cluster_config,
@@ -244,10 +226,7 @@ def _build_validating_policy(
         ],
         "auditAnnotations": [
             {"key": "agent", "valueExpression": 'variables.agents.join(", ")'},
-            {
-                "key": "sponsor",
-                "valueExpression": f'variables.agents.map(name, {sponsor}).filter(text, text != "").join(", ")',
-            },
+            {"key": "sponsor", "valueExpression": sponsor_names},
         ],
     }
     return build_validating_policy(cluster_config, NAME, spec)
@@ -274,16 +253,47 @@ def _build_sponsor_cel_lookup_tables(identities: Iterable[AgentIdentity]) -> lis
 def _build_mutating_policy(
     cluster_config: ClusterConfig,
     is_agent_cel: str,
-    variables: Sequence[Json],
+    variables: Mapping[str, str],
     match_constraints: Json,
     environments: Sequence[ProtectedEnvironment],
 ) -> list[AdmissionObject]:
-    # A label value has at most 63 characters, and ends with a letter or digit.
-    label = 'variables.agents[0].find("^.{0,62}[A-Za-z0-9]")'
-    # This check must not be a match condition: the API server would then not reinvoke the policy
-    # after a later policy has changed the object.
-    writer = f'variables.agent && !has(request.subResource) && !({_build_no_op_update_cel()}) ? {label} : ""'
-    patch = f"({_build_metadata_patch_cel('labels')}) + ({_build_metadata_patch_cel('annotations')}) + ({_build_keep_finalizers_patch()})"
+    is_no_op = cel(t"""
+        // The update changes nothing that a client can write. It may remove our agent label and
+        // creator annotations, as Terraform's plans do.
+        request.operation == "UPDATE"
+        && object.all(key, key == "metadata" || key in oldObject && object[key] == oldObject[key])
+        && oldObject.all(key, key in object)
+        && object.metadata.?finalizers == oldObject.metadata.?finalizers
+        && object.metadata.?ownerReferences == oldObject.metadata.?ownerReferences
+        && {_build_only_removes_cel("labels"):cel}
+        && {_build_only_removes_cel("annotations"):cel}
+    """)
+    writer = cel(t"""
+        // This check must not be a match condition: the API server would then not reinvoke the
+        // policy after a later policy has changed the object.
+        variables.agent && !has(request.subResource) && !{is_no_op:cel}
+        // A label value has at most 63 characters, and ends with a letter or digit.
+        ? variables.agents[0].find("^.{{0,62}}[A-Za-z0-9]")
+        : ""
+    """)
+    patch = cel(t"""
+        {_build_metadata_patch_cel("labels"):cel}
+        + {_build_metadata_patch_cel("annotations"):cel}
+        // Keep the finalizers when an agent replaces an object from a file that has none.
+        + (variables.writer != ""
+            && request.operation == "UPDATE"
+            && request.resource.resource in {[kind.resource for kind in FINALIZER_PROTECTED_KINDS]}
+            && !has(object.metadata.finalizers)
+            && has(oldObject.metadata.finalizers)
+            // During a deletion the client removes them deliberately, and agent_rules/table.py denies that.
+            && !has(oldObject.metadata.deletionTimestamp)
+          // From Kubernetes 1.37 on, a patch's value cannot be a list of the object itself, so copy it.
+          ? [JSONPatch{{op: "add", path: "/metadata/finalizers", value: oldObject.metadata.finalizers.map(name, name)}}]
+          : [])
+    """)
+    may_need_fixing = desired_metadata.build_metadata_may_need_fixing_cel(
+        cluster_config, environments
+    )
     spec = {
         "failurePolicy": "Fail",
         # this policy runs again if a later policy removes one of our labels or annotations
@@ -291,15 +301,14 @@ def _build_mutating_policy(
         "matchConstraints": match_constraints,
         "matchConditions": [
             build_named_match_condition(
-                "an-agent-or-a-mark",
-                f"{is_agent_cel} || {desired_metadata.build_metadata_may_need_fixing_cel(cluster_config, environments)}",
+                "an-agent-or-a-mark", cel(t"{is_agent_cel:cel} || {may_need_fixing:cel}")
             )
         ],
-        "variables": [
-            *variables,
-            build_variable("writer", writer),
-            *desired_metadata.build_desired_metadata_variables(cluster_config, environments),
-        ],
+        "variables": {
+            **variables,
+            "writer": writer,
+            **desired_metadata.build_desired_metadata_variables(cluster_config, environments),
+        },
         "mutations": [{"patchType": "JSONPatch", "jsonPatch": {"expression": patch}}],
     }
     return build_mutating_policy(cluster_config, NAME, spec)
@@ -311,60 +320,25 @@ def _build_metadata_patch_cel(metadata_field: str) -> str:
     The variable of the same name has the desired values. The patch is empty if they are already
     correct.
     """
-    wanted, there = (
-        f"variables.{metadata_field}",
-        f"object.metadata.?{metadata_field}.orValue({{}})",
-    )
-    path = f'"/metadata/{metadata_field}/" + jsonpatch.escapeKey(key)'
-    return (
-        f'(has(object.metadata.{metadata_field}) || {wanted}.all(key, {wanted}[key] == "") ? [] : '
-        f"[JSONPatch{{op: 'add', path: '/metadata/{metadata_field}', value: {{}}}}]) + "
-        f'{wanted}.map(key, {there}[?key].orValue("") != {wanted}[key], '
-        f"{wanted}[key] == \"\" ? JSONPatch{{op: 'remove', path: {path}}} : JSONPatch{{op: 'add', path: {path}, value: {wanted}[key]}})"
-    )
+    wanted = f"variables.{metadata_field}"
+    present = f"object.metadata.?{metadata_field}.orValue({{}})"
+    has_field = f"has(object.metadata.{metadata_field})"
+    path = f"/metadata/{metadata_field}"
+    return cel(t"""
+        ({has_field:cel} || {wanted:cel}.all(key, {wanted:cel}[key] == "")
+          ? []
+          : [JSONPatch{{op: "add", path: {path}, value: {{}}}}])
+        + {wanted:cel}.map(key, {present:cel}[?key].orValue("") != {wanted:cel}[key],
+          {wanted:cel}[key] == ""
+          ? JSONPatch{{op: "remove", path: {path + "/"} + jsonpatch.escapeKey(key)}}
+          : JSONPatch{{op: "add", path: {path + "/"} + jsonpatch.escapeKey(key), value: {wanted:cel}[key]}})
+    """)
 
 
-def _build_no_op_update_cel() -> str:
-    """CEL: whether an update changes nothing that a client can write.
-
-    It may remove our agent label and creator annotations, as Terraform's plans do.
-    """
-    return join_with_and(
-        build_operation_in_cel("UPDATE"),
-        'object.all(key, key == "metadata" || (key in oldObject && object[key] == oldObject[key]))',
-        "oldObject.all(key, key in object)",
-        *(
-            f"object.metadata.?{each} == oldObject.metadata.?{each}"
-            for each in ("finalizers", "ownerReferences")
-        ),
-        *(_build_only_removes_cel(member, keys) for member, keys in REMOVABLE_KEYS.items()),
-    )
-
-
-def _build_only_removes_cel(metadata_field: str, keys: Sequence[str]) -> str:
-    old, new = (
-        f"{tree}.metadata.?{metadata_field}.orValue({{}})" for tree in ("oldObject", "object")
-    )
-    return join_with_and(
-        f"{new}.all(key, key in {old} && {old}[key] == {new}[key])",
-        f"{old}.all(key, key in {quote_string_list(keys)} || key in {new})",
-    )
-
-
-def _build_keep_finalizers_patch() -> str:
-    """CEL: a JSON patch that keeps the finalizers when an agent replaces an object from a file.
-
-    It applies only if the file has no finalizers. There is no patch while the object is being
-    deleted: then the client removes finalizers deliberately, and agent_rules/table.py denies that.
-    """
-    lacks = join_with_and(
-        'variables.writer != ""',
-        build_operation_in_cel("UPDATE"),
-        build_resource_in_cel([kind.resource for kind in FINALIZER_PROTECTED_KINDS]),
-        "!has(object.metadata.finalizers)",
-        "has(oldObject.metadata.finalizers)",
-        "!has(oldObject.metadata.deletionTimestamp)",
-    )
-    # From Kubernetes 1.37 on, a patch's value cannot be a list of the object itself, so copy it.
-    finalizers = "oldObject.metadata.finalizers.map(name, name)"
-    return f"{lacks} ? [JSONPatch{{op: 'add', path: '/metadata/finalizers', value: {finalizers}}}] : []"
+def _build_only_removes_cel(metadata_field: str) -> str:
+    old = f"oldObject.metadata.?{metadata_field}.orValue({{}})"
+    new = f"object.metadata.?{metadata_field}.orValue({{}})"
+    return cel(t"""
+        {new:cel}.all(key, key in {old:cel} && {old:cel}[key] == {new:cel}[key])
+        && {old:cel}.all(key, key in {REMOVABLE_KEYS[metadata_field]} || key in {new:cel})
+    """)

@@ -1,7 +1,7 @@
 """Admission policies that prevent reviewers from getting tokens of agents that they do not sponsor.
 
 With such a token, a reviewer could send a request as the agent, and then approve it alone
-(invariant 3).
+(invariant "people, not usernames").
 
 The policy matches only requests by registered reviewers, in namespaces with agents'
 ServiceAccounts. Kubelets and controllers, which request tokens all the time, never match. If there
@@ -18,14 +18,12 @@ from countersign.kube.cel import (
     TRUE,
     build_cel_lookup_table,
     build_cel_table_lookup,
-    join_with_and,
-    join_with_or,
+    cel,
     quote_string,
     quote_string_list,
 )
-from countersign.kube.document import Json
 from countersign.policies.agent_label import build_agent_identity_cel_variables
-from countersign.policies.matching import USERNAME, RequesterFields, build_is_human_cel, lower_ascii
+from countersign.policies.matching import IS_HUMAN, USERNAME, RequesterFields, lower_ascii
 from countersign.policies.objects import (
     AdmissionObject,
     ClusterConfig,
@@ -33,10 +31,8 @@ from countersign.policies.objects import (
     build_match_constraints,
     build_named_match_condition,
     build_namespace_name_selector,
-    build_resource_in_cel,
     build_validating_policy,
     build_validation,
-    build_variable,
     switch_to_warn_and_audit,
 )
 from countersign.policies.shards import (
@@ -59,13 +55,6 @@ _TOKEN_RULES: Final = (
     ResourceRule("", ["secrets"], ["CREATE", "UPDATE"]),
 )
 
-# Kubernetes puts a token into each Secret of this type. The annotation names the token's
-# ServiceAccount.
-_SECRETS_ACCOUNT_NAME: Final = (
-    'object.?type.orValue("") == "kubernetes.io/service-account-token" ? '
-    'object.metadata.?annotations[?"kubernetes.io/service-account.name"].orValue("") : ""'
-)
-
 
 def build_agent_token_policies(
     cluster_config: ClusterConfig,
@@ -79,6 +68,9 @@ def build_agent_token_policies(
     usernames = quote_string_list(
         sorted({lower_ascii(username) for reviewer in reviewers for username in reviewer.usernames})
     )
+    is_listed = f"{_LOWERCASE_USERNAME} in {usernames}"
+    if len(usernames) >= MAX_SHARD_LENGTH:
+        is_listed = TRUE
     spec = {
         "failurePolicy": "Fail",
         "matchConstraints": {
@@ -88,36 +80,34 @@ def build_agent_token_policies(
             ),
         },
         "matchConditions": [
-            build_named_match_condition(
-                "a-reviewer",
-                join_with_and(
-                    build_is_human_cel(),
-                    f"{_LOWERCASE_USERNAME} in {usernames}"
-                    if len(usernames) < MAX_SHARD_LENGTH
-                    else TRUE,
-                ),
-            )
+            build_named_match_condition("a-reviewer", cel(t"{IS_HUMAN:cel} && {is_listed:cel}"))
         ],
-        "variables": [
-            build_variable(
-                "name",
-                f'{build_resource_in_cel(["secrets"])} ? ({_SECRETS_ACCOUNT_NAME}) : request.?name.orValue("")',
+        "variables": {
+            "name": cel(t"""
+                request.resource.resource != "secrets" ? request.?name.orValue("")
+                // Kubernetes puts a token into each Secret of this type. The annotation names the
+                // token's ServiceAccount.
+                : object.?type.orValue("") == "kubernetes.io/service-account-token"
+                  ? object.metadata.?annotations[?"kubernetes.io/service-account.name"].orValue("")
+                : ""
+            """),
+            "account": cel(t"""
+                // The username of that ServiceAccount, and the groups in its tokens.
+                {{"username": dyn({SERVICE_ACCOUNT_PREFIX} + request.namespace + ":" + variables.name),
+                  "groups": dyn(["system:serviceaccounts", "system:serviceaccounts:" + request.namespace, "system:authenticated"])}}
+            """),
+            **build_agent_identity_cel_variables(
+                split_identities_into_cel_shards(with_accounts, _ACCOUNT).shards
             ),
-            build_variable(
-                "account", _build_service_account_user_cel("request.namespace", "variables.name")
-            ),
-            *build_agent_identity_cel_variables(
-                "agents", split_identities_into_cel_shards(with_accounts, _ACCOUNT).shards
-            ),
-            *_build_sponsored_agents_cel_variables(with_accounts, reviewers),
-        ],
+            **_build_sponsored_agents_cel_variables(with_accounts, reviewers),
+        },
         "validations": [
             build_validation(
-                join_with_or(
-                    'variables.name == ""',
-                    "variables.agents.size() == 0",
-                    "variables.agents.exists(name, name in variables.sponsored)",
-                ),
+                cel(t"""
+                    variables.name == ""
+                    || variables.agents.size() == 0
+                    || variables.agents.exists(name, name in variables.sponsored)
+                """),
                 "Reviewers may not get tokens of agents that other people run, since they could then approve their own requests. Ask a sponsor of this "
                 "agent to start it, or start your own agent. To see its sponsors (the people who run it), run: kubectl get agentidentities",
             )
@@ -131,15 +121,9 @@ def build_agent_token_policies(
     )
 
 
-def _build_service_account_user_cel(namespace: str, name: str) -> str:
-    """A CEL expression for the username of a ServiceAccount, and the groups in its tokens."""
-    groups = f'["system:serviceaccounts", "system:serviceaccounts:" + {namespace}, "system:authenticated"]'
-    return f'{{"username": dyn({quote_string(SERVICE_ACCOUNT_PREFIX)} + {namespace} + ":" + {name}), "groups": dyn({groups})}}'
-
-
 def _build_sponsored_agents_cel_variables(
     identities: Sequence[AgentIdentity], reviewers: Sequence[Reviewer]
-) -> list[Json]:
+) -> dict[str, str]:
     """Build the variables that compute `sponsored`: the AgentIdentities that the requester runs.
 
     The requester may be a sponsor under any of their usernames. Identities beyond the size limit
@@ -160,22 +144,11 @@ def _build_sponsored_agents_cel_variables(
             letters = 0
         tables[-1].setdefault(username, []).append(identity)
         letters += more
-    parts = [
-        build_variable(f"sponsored{index}", build_cel_lookup_table(by))
-        for index, by in enumerate(tables)
-        if by
-    ]
-    return [
-        *parts,
-        build_variable(
-            "sponsored",
-            " + ".join(
-                build_cel_table_lookup(f"variables.{part['name']}", _LOWERCASE_USERNAME)
-                for part in parts
-            )
-            or "[]",
-        ),
-    ]
+    parts = {
+        f"sponsored{index}": build_cel_lookup_table(by) for index, by in enumerate(tables) if by
+    }
+    lookups = [build_cel_table_lookup(f"variables.{name}", _LOWERCASE_USERNAME) for name in parts]
+    return {**parts, "sponsored": " + ".join(lookups) or "[]"}
 
 
 def _list_sponsor_and_agent_pairs(

@@ -1,6 +1,6 @@
 """Builds the admission policy that denies pods which run as a built-in controller's ServiceAccount.
 
-These accounts are exempt from all our checks (invariant 9).
+These accounts are exempt from all our checks (invariant "built-in controllers").
 
 The policy applies to every requester: a controller may create a pod from an object that an agent
 wrote, such as a StatefulSet's ControllerRevision, and then the controller is the requester.
@@ -9,7 +9,7 @@ wrote, such as a StatefulSet's ControllerRevision, and then the controller is th
 from collections.abc import Sequence
 from typing import Final
 
-from countersign.kube.cel import negate, quote_string_list
+from countersign.kube.cel import cel
 from countersign.policies.objects import (
     AdmissionObject,
     ClusterConfig,
@@ -29,7 +29,7 @@ def build_controller_account_policies(
 ) -> list[AdmissionObject]:
     if not agent_shards:
         return []
-    accounts = quote_string_list(sorted(name for _, name in BUILT_IN_ACCOUNTS))
+    accounts = sorted(name for _, name in BUILT_IN_ACCOUNTS)
     spec = {
         "failurePolicy": "Fail",
         "matchConstraints": build_match_constraints(
@@ -37,7 +37,7 @@ def build_controller_account_policies(
         ),
         "validations": [
             build_validation(
-                negate(f'object.?spec.serviceAccountName.orValue("") in {accounts}'),
+                cel(t'!(object.?spec.serviceAccountName.orValue("") in {accounts})'),
                 "Pods may not use the ServiceAccount of a built-in controller, since Countersign does not check its requests. Use another ServiceAccount.",
             ),
         ],

@@ -15,26 +15,13 @@ from countersign.decision.labels import (
     requires_approval_from_humans,
     select_environments_tracking_human_creators,
 )
-from countersign.kube.cel import (
-    FALSE,
-    TRUE,
-    join_with_and,
-    join_with_or,
-    negate,
-    quote_string,
-    quote_string_list,
-    render_map,
-)
-from countersign.kube.document import Json
-from countersign.policies.matching import (
-    USERNAME,
-    build_environment_covers_namespace_cel,
-    build_is_human_cel,
-)
+from countersign.kube.cel import TRUE, cel, join_with_or, render_map
+from countersign.policies.matching import IS_HUMAN, USERNAME, build_environment_covers_namespace_cel
 from countersign.policies.metadata import (
     AGENT,
-    CREATES,
+    CREATED_AS,
     CREATOR,
+    IS_COPY,
     IS_CUSTOM,
     IS_FROM_FILE,
     IS_NAMESPACE,
@@ -45,13 +32,10 @@ from countersign.policies.metadata import (
     REPLACES_CUSTOM_RESOURCE,
     MetadataKey,
     build_changes_our_metadata_cel,
-    build_created_as_cel,
-    build_is_copy_cel,
 )
-from countersign.policies.objects import ClusterConfig, build_resource_in_cel, build_variable
+from countersign.policies.objects import ClusterConfig
 
 _ENVIRONMENTS: Final = MetadataKey("annotations", ANNOTATION_ENVIRONMENTS)
-_HAS_OWNER: Final = "object.metadata.?ownerReferences.orValue([]).size() > 0"
 # How many characters environments may add to an expression. Above this limit, people's objects
 # get the creator annotation in every namespace.
 _MAX_EXPRESSION_LENGTH: Final = 16_000
@@ -63,13 +47,13 @@ def build_metadata_may_need_fixing_cel(
     """CEL: whether our labels and annotations may need correcting, even in a non-agent's write."""
     conditions = [IS_NAMESPACE, build_changes_our_metadata_cel(cluster_config)]
     if select_environments_tracking_human_creators(environments):
-        conditions.append(join_with_and(CREATES, build_is_human_cel()))
+        conditions.append(cel(t'request.operation == "CREATE" && {IS_HUMAN:cel}'))
     return join_with_or(*conditions)
 
 
 def build_desired_metadata_variables(
     cluster_config: ClusterConfig, environments: Sequence[ProtectedEnvironment]
-) -> list[Json]:
+) -> dict[str, str]:
     """Build CEL variables, among them `labels` and `annotations`.
 
     These two hold the value that each key should have, or "" if it should be absent.
@@ -77,13 +61,13 @@ def build_desired_metadata_variables(
     The variables depend on those from `build_shared_cel_variables`, and on the variable `writer`:
     the label value for the agent that changes the object, or "".
     """
-    exempt = quote_string_list(map(str, cluster_config.unlabelled_kinds))
-    return [
-        build_variable("isExempt", f"{KIND} in {exempt}"),
-        build_variable("person", _build_is_human_creation_cel(environments)),
-        *_build_annotation_variables(),
-        *_build_label_variables(cluster_config),
-    ]
+    exempt = [str(kind) for kind in cluster_config.unlabelled_kinds]
+    return {
+        "isExempt": cel(t"{KIND:cel} in {exempt}"),
+        "person": _build_is_human_creation_cel(environments),
+        **_build_annotation_variables(),
+        **_build_label_variables(cluster_config),
+    }
 
 
 def _build_is_human_creation_cel(environments: Sequence[ProtectedEnvironment]) -> str:
@@ -95,83 +79,109 @@ def _build_is_human_creation_cel(environments: Sequence[ProtectedEnvironment]) -
     )
     if len(is_covered) > _MAX_EXPRESSION_LENGTH:
         is_covered = TRUE
-    inside = (
-        f"variables.isNoted && !variables.isExempt && namespaceObject != null && ({is_covered})"
-    )
-    anywhere = TRUE if any(map(requires_approval_from_humans, environments)) else FALSE
-    return f"{CREATES} && !variables.agent && {build_is_human_cel()} && (variables.isNamespace ? {anywhere} : {inside})"
+    tracks_namespaces = any(map(requires_approval_from_humans, environments))
+    return cel(t"""
+        request.operation == "CREATE" && !variables.agent && {IS_HUMAN:cel}
+        && (variables.isNamespace
+          ? {tracks_namespaces}
+          : variables.isNoted && !variables.isExempt && namespaceObject != null && {is_covered:cel})
+    """)
 
 
-def _build_annotation_variables() -> list[Json]:
+def _build_annotation_variables() -> dict[str, str]:
     """Build the variable `annotations`, and those that it needs.
 
     `creator` says where the creator comes from: the requester, the request, the stored object, or
     nowhere.
     """
-    is_checked = 'variables.isNamespace || variables.isNoted && (variables.writer != "" || variables.person || variables.isLabelled)'
-    is_true = "!variables.isNamespace && !variables.isExempt && variables.sent == variables.asker"
-    created = (
-        '(variables.agent || variables.person) && !variables.isExempt ? "requester" : '
-        f'{is_true} || variables.isCopy ? "request" : "nowhere"'
-    )
-    is_unchanged = " && ".join(f"{key.new_value} == {key.old_value}" for key in (CREATOR, ORIGINAL))
-    stays = f'variables.isNamespace || {CREATOR.new_value} != "" || {IS_FROM_FILE} && variables.noted == variables.asker'
-    updated = (
-        f'variables.isCopy && (!variables.agent || {_HAS_OWNER} || {is_unchanged}) ? "request" : '
-        f'variables.noted != "" && ({stays}) ? "stored" : "nowhere"'
-    )
+    creator = cel(t"""
+        // The annotation is checked only on namespaces, and on objects that have or get our label.
+        !(variables.isNamespace
+          || variables.isNoted && (variables.writer != "" || variables.person || variables.isLabelled))
+          ? "request"
+        : request.operation == "CREATE" ?
+          ((variables.agent || variables.person) && !variables.isExempt ? "requester"
+          : !variables.isNamespace && !variables.isExempt && variables.sent == variables.asker || variables.isCopy ? "request"
+          : "nowhere")
+        : variables.isCopy
+          && (!variables.agent
+            || object.metadata.?ownerReferences.orValue([]).size() > 0
+            || variables.newCreator == {CREATOR.old_value:cel} && {ORIGINAL.new_value:cel} == {ORIGINAL.old_value:cel})
+          ? "request"
+        : variables.noted != ""
+          && (variables.isNamespace || variables.newCreator != "" || {IS_FROM_FILE:cel} && variables.noted == variables.asker)
+          ? "stored"
+        : "nowhere"
+    """)
     annotations = {
-        CREATOR: f'variables.creator == "requester" ? variables.asker : variables.creator == "stored" ? variables.noted : variables.creator == "request" ? {CREATOR.new_value} : ""',
-        ORIGINAL: f'variables.isNamespace || variables.creator in ["request", "nowhere"] ? {ORIGINAL.new_value} : variables.creator == "stored" ? {ORIGINAL.old_value} : {build_created_as_cel("object")}',
-        _ENVIRONMENTS: f"variables.isNamespace && variables.agent ? {_ENVIRONMENTS.old_value} : {_ENVIRONMENTS.new_value}",
+        CREATOR: cel(t"""
+            variables.creator == "requester" ? variables.asker
+            : variables.creator == "stored" ? variables.noted
+            : variables.creator == "request" ? variables.newCreator
+            : ""
+        """),
+        ORIGINAL: cel(t"""
+            variables.isNamespace || variables.creator in ["request", "nowhere"] ? {ORIGINAL.new_value:cel}
+            : variables.creator == "stored" ? {ORIGINAL.old_value:cel}
+            : {CREATED_AS:cel}
+        """),
+        _ENVIRONMENTS: cel(t"""
+            variables.isNamespace && variables.agent ? {_ENVIRONMENTS.old_value:cel} : {_ENVIRONMENTS.new_value:cel}
+        """),
     }
-    return [
-        build_variable("isCopy", build_is_copy_cel("object")),
-        build_variable(
-            "creator", f'!({is_checked}) ? "request" : {CREATES} ? ({created}) : ({updated})'
-        ),
-        build_variable("annotations", _render_values(annotations)),
-    ]
+    return {
+        "isCopy": IS_COPY,
+        "newCreator": CREATOR.new_value,
+        "creator": creator,
+        "annotations": _render_values(annotations),
+    }
 
 
-def _build_label_variables(cluster_config: ClusterConfig) -> list[Json]:
-    restores_creator = f'!variables.isNamespace && variables.creator == "stored" && variables.noted != {CREATOR.new_value}'
-    may_be_selected = f"{_HAS_OWNER} || {build_resource_in_cel(['pods'])} && !({CREATES})"
-    sets_agent = join_with_and(
-        'variables.writer != ""',
-        "!variables.isExempt",
-        f"{CREATES} || !({IS_CUSTOM})",
-        negate(join_with_and(may_be_selected, f'{AGENT.new_value} != ""')),
-    )
-    names_job = join_with_and(
-        f"request.resource.group == {quote_string(JOBS.group)}",
-        build_resource_in_cel([JOBS.resource]),
-        f"{CREATES} && variables.setsAgent",
-        'object.metadata.?name.orValue("") != ""',
-        "object.metadata.?labels.orValue({}) == object.?spec.template.metadata.labels.orValue({})",
-        "!object.?spec.manualSelector.orValue(false)",
-    )
-    by_operator = f"{USERNAME} == {quote_string(cluster_config.operator_username)}"
+def _build_label_variables(cluster_config: ClusterConfig) -> dict[str, str]:
+    variables = {
+        "keepsLabels": cel(t"""
+            // The update gets its creator back, or replaces a custom resource.
+            !variables.isNamespace && variables.creator == "stored" && variables.noted != variables.newCreator
+            || {REPLACES_CUSTOM_RESOURCE:cel}
+        """),
+        "setsAgent": cel(t"""
+            variables.writer != ""
+            && !variables.isExempt
+            && (request.operation == "CREATE" || !{IS_CUSTOM:cel})
+            // An object that a selector may match keeps the label that it has.
+            && !((object.metadata.?ownerReferences.orValue([]).size() > 0
+                || request.resource.resource == "pods" && request.operation != "CREATE")
+              && {AGENT.new_value:cel} != "")
+        """),
+        "namesJob": cel(t"""
+            request.resource.group == {JOBS.group} && request.resource.resource == {JOBS.resource}
+            && request.operation == "CREATE"
+            && variables.setsAgent
+            && object.metadata.?name.orValue("") != ""
+            && object.metadata.?labels.orValue({{}}) == object.?spec.template.metadata.labels.orValue({{}})
+            && !object.?spec.manualSelector.orValue(false)
+        """),
+    }
     labels = {
-        LEVEL: f"variables.isNamespace && !({by_operator}) ? {LEVEL.old_value} : {LEVEL.new_value}",
-        AGENT: f"variables.setsAgent ? variables.writer : {_build_kept_label_cel(AGENT)}",
-        PERSON: f'variables.person && !variables.isNamespace ? "person" : {_build_kept_label_cel(PERSON)}',
+        LEVEL: cel(t"""
+            variables.isNamespace && {USERNAME:cel} != {cluster_config.operator_username}
+            ? {LEVEL.old_value:cel} : {LEVEL.new_value:cel}
+        """),
+        AGENT: cel(t"""
+            variables.setsAgent ? variables.writer
+            : variables.keepsLabels && {AGENT.new_value:cel} == "" ? {AGENT.old_value:cel}
+            : {AGENT.new_value:cel}
+        """),
+        PERSON: cel(t"""
+            variables.person && !variables.isNamespace ? "person"
+            : variables.keepsLabels && {PERSON.new_value:cel} == "" ? {PERSON.old_value:cel}
+            : {PERSON.new_value:cel}
+        """),
     }
     for name in JOB_NAME_LABELS:
         label = MetadataKey("labels", name)
-        labels[label] = f"variables.namesJob ? object.metadata.name : {label.new_value}"
-    return [
-        build_variable("keepsLabels", join_with_or(restores_creator, REPLACES_CUSTOM_RESOURCE)),
-        build_variable("setsAgent", sets_agent),
-        build_variable("namesJob", names_job),
-        build_variable("labels", _render_values(labels)),
-    ]
-
-
-def _build_kept_label_cel(label: MetadataKey) -> str:
-    return (
-        f'variables.keepsLabels && {label.new_value} == "" ? {label.old_value} : {label.new_value}'
-    )
+        labels[label] = cel(t"variables.namesJob ? object.metadata.name : {label.new_value:cel}")
+    return {**variables, "labels": _render_values(labels)}
 
 
 def _render_values(values: Mapping[MetadataKey, str]) -> str:

@@ -21,10 +21,10 @@ from countersign.decision.labels import (
     requires_approval_from_humans,
     select_environments_tracking_human_creators,
 )
-from countersign.kube.cel import FALSE, join_with_and, join_with_or, negate
+from countersign.kube.cel import FALSE, cel
 from countersign.kube.document import Json
 from countersign.policies import metadata
-from countersign.policies.matching import build_is_builtin_controller_cel, build_is_human_cel
+from countersign.policies.matching import IS_BUILTIN_CONTROLLER, IS_HUMAN
 from countersign.policies.objects import (
     AdmissionObject,
     ClusterConfig,
@@ -32,7 +32,6 @@ from countersign.policies.objects import (
     build_mutating_webhook_configuration,
     build_named_match_condition,
     build_namespace_selector,
-    build_operation_in_cel,
     build_rules_for_kinds,
 )
 from countersign.policies.shards import AgentShard
@@ -53,22 +52,22 @@ def build_label_webhook_configuration(
 
     `rules` are those of the mutating policy that it replaces.
     """
-    new_namespace = join_with_and(
-        build_operation_in_cel("CREATE"), metadata.IS_NAMESPACE, build_is_human_cel()
-    )
-    others = join_with_or(
-        new_namespace if any(map(requires_approval_from_humans, environments)) else FALSE,
-        join_with_and(
-            metadata.build_changes_our_metadata_cel(cluster_config),
-            negate(build_is_builtin_controller_cel()),
-        ),
-    )
+    new_namespace = FALSE
+    if any(map(requires_approval_from_humans, environments)):
+        new_namespace = cel(t"""
+            request.operation == "CREATE" && {metadata.IS_NAMESPACE:cel} && {IS_HUMAN:cel}
+        """)
     # Each webhook in the configuration slows down everybody's writes, so the first shard of the
     # agent list shares one webhook with the other requesters.
     first, *rest = [shard.match_except_controllers_cel for shard in agent_shards] or [FALSE]
+    needs_labels = cel(t"""
+        {first:cel}
+        || {new_namespace:cel}
+        || {metadata.build_changes_our_metadata_cel(cluster_config):cel} && !{IS_BUILTIN_CONTROLLER:cel}
+    """)
     entries = [
         _build_label_webhook(cluster_config, f"agents-{index}", rules, asks)
-        for index, asks in enumerate([join_with_or(first, others), *rest])
+        for index, asks in enumerate([needs_labels, *rest])
     ]
     created = [
         rule.render()
@@ -80,9 +79,7 @@ def build_label_webhook_configuration(
     ]
     entries += [
         {
-            **_build_label_webhook(
-                cluster_config, f"people-{index}", created, build_is_human_cel()
-            ),
+            **_build_label_webhook(cluster_config, f"people-{index}", created, IS_HUMAN),
             "namespaceSelector": selector,
         }
         for index, selector in enumerate(

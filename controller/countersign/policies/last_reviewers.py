@@ -14,17 +14,10 @@ from countersign.api.names import DEFAULT_ENVIRONMENT, MANUAL
 from countersign.api.types import Cluster, ProtectedEnvironment, Registration, Reviewer
 from countersign.decision.config_validation import list_available_approvers
 from countersign.decision.snapshot import Snapshot
-from countersign.kube.cel import join_with_and, join_with_or, quote_string
+from countersign.kube.cel import cel, quote_string, render_map
 from countersign.kube.document import Json
-from countersign.policies.objects import (
-    build_operation_in_cel,
-    build_resource_in_cel,
-    build_variable,
-    render_string_map,
-)
 
 _EARLIEST_TIME: Final = datetime.min.replace(tzinfo=UTC)
-_NAME: Final = "oldObject.metadata.name"
 
 
 def has_too_few_reviewers_to_add_another(
@@ -45,23 +38,22 @@ def has_too_few_reviewers_to_add_another(
 
 def build_last_reviewer_removal_warning(
     environments: Sequence[ProtectedEnvironment], reviewers: Sequence[Reviewer]
-) -> tuple[Json, Json]:
-    """Build a CEL variable with the warnings, and the validation that uses it.
+) -> tuple[str, Json]:
+    """Build the expression of the CEL variable `warnings`, and the validation that uses it.
 
     `reviewers` must have only keys that have not expired.
     """
-    no_key = join_with_and(
-        build_resource_in_cel(["reviewers"]),
-        join_with_or(build_operation_in_cel("DELETE"), "object.?spec.keys.orValue([]).size() == 0"),
-    )
     # The map always has an entry, so that CEL can infer its type.
-    return build_variable(
-        "warnings",
-        render_string_map({"": "", **_build_removal_warning_per_reviewer(environments, reviewers)}),
-    ), {
-        "expression": f"!({no_key} && {_NAME} in variables.warnings)",
+    warnings = {"": "", **_build_removal_warning_per_reviewer(environments, reviewers)}
+    table = render_map({name: quote_string(warning) for name, warning in warnings.items()})
+    return table, {
+        "expression": cel(t"""
+            !(request.resource.resource == "reviewers"
+              && (request.operation == "DELETE" || object.?spec.keys.orValue([]).size() == 0)
+              && oldObject.metadata.name in variables.warnings)
+        """),
         "message": "Too few reviewers are left to approve a new Reviewer. Register another one before you remove this one.",
-        "messageExpression": f"{quote_string('countersign: without ')} + {_NAME} + {quote_string(',')} + variables.warnings[{_NAME}]",
+        "messageExpression": '"countersign: without " + oldObject.metadata.name + "," + variables.warnings[oldObject.metadata.name]',
     }
 
 

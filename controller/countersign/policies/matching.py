@@ -3,8 +3,7 @@
 Two rules apply everywhere. First, a missing field must never cause an error: under `failurePolicy:
 Fail`, a matchCondition that errors denies everybody's requests (apiserver
 webhook/matchconditions/matcher.go). So every optional field is behind `has()` or `?.`. Second, user
-input only appears in string literals: `quote_string` writes ASCII only, and its result evaluates to
-the same text.
+input only appears in string literals (kube/cel.py).
 """
 
 import string
@@ -12,7 +11,6 @@ from collections.abc import Iterable
 from dataclasses import dataclass
 from typing import Final
 
-from countersign.api.names import PERSON_PREFIX
 from countersign.api.types import (
     AgentIdentity,
     ProtectedEnvironment,
@@ -28,8 +26,8 @@ from countersign.decision.identify import (
     is_glob,
 )
 from countersign.kube.cel import (
-    FALSE,
     TRUE,
+    cel,
     join_with_and,
     join_with_or,
     negate,
@@ -38,7 +36,34 @@ from countersign.kube.cel import (
 )
 
 USERNAME: Final = 'request.userInfo.?username.orValue("")'
-_IS_MACHINE_USERNAME: Final = f"{USERNAME}.matches({quote_string(MACHINE_USERNAME_PATTERN)})"
+
+OBJECT_NAME: Final = '(object != null ? object : oldObject).metadata.?name.orValue("")'
+"""CEL: the name of the request's object, or "" if the API server has not generated it yet."""
+
+_KUBE_SYSTEM_PREFIX: Final = f"{SERVICE_ACCOUNT_PREFIX}kube-system:"
+_CONTROLLER_USERS: Final = sorted(
+    name for name in BUILTIN_CONTROLLERS if not name.startswith(_KUBE_SYSTEM_PREFIX)
+)
+_CONTROLLER_ACCOUNTS: Final = sorted(
+    name.removeprefix(_KUBE_SYSTEM_PREFIX)
+    for name in BUILTIN_CONTROLLERS
+    if name.startswith(_KUBE_SYSTEM_PREFIX)
+)
+IS_BUILTIN_CONTROLLER: Final = cel(t"""
+    request.userInfo.?username.orValue("") in {_CONTROLLER_USERS}
+    || request.userInfo.?username.orValue("").startsWith({_KUBE_SYSTEM_PREFIX})
+      && request.userInfo.?username.orValue("").substring({len(_KUBE_SYSTEM_PREFIX)}) in {_CONTROLLER_ACCOUNTS}
+""")
+"""CEL: whether the requester is one of Kubernetes' own (invariant "built-in controllers")."""
+
+IS_HUMAN: Final = cel(t"!{USERNAME:cel}.matches({MACHINE_USERNAME_PATTERN})")
+"""CEL: whether the username is not a machine's. An agent with such a username matches too."""
+
+IS_MACHINE: Final = cel(
+    t"{USERNAME:cel}.matches({MACHINE_USERNAME_PATTERN}) && !{IS_BUILTIN_CONTROLLER:cel}"
+)
+"""CEL: whether the requester is a machine, such as a ServiceAccount, but no built-in controller."""
+
 _MAX_SHARED_AGENTS_LENGTH: Final = 4000  # characters of CEL, enough for about 40 ServiceAccounts
 _LOWER: Final = str.maketrans(string.ascii_uppercase, string.ascii_lowercase)
 
@@ -73,17 +98,6 @@ The spec's string fields are always present (apiserver pkg/authorization/cel/com
 _REGEX_SAFE_CHARACTERS: Final = frozenset(
     " !\"#%&',-/0123456789:;<=>@ABCDEFGHIJKLMNOPQRSTUVWXYZ_`abcdefghijklmnopqrstuvwxyz~"
 )
-
-
-def build_username_in_cel(
-    names: Iterable[str], requester: RequesterFields = ADMISSION_REQUESTER
-) -> str:
-    """CEL: whether the username is one of these names.
-
-    It uses a single `in`, since the API server turns a constant list into a set.
-    """
-    listed = tuple(names)
-    return f"{requester.username} in {quote_string_list(listed)}" if listed else FALSE
 
 
 def lower_ascii(username: str) -> str:
@@ -180,39 +194,6 @@ def _build_user_extra_match_cel(
     )
 
 
-def build_is_builtin_controller_cel() -> str:
-    """CEL: whether the requester is one of Kubernetes' built-in controllers (invariant 9)."""
-    prefix = f"{SERVICE_ACCOUNT_PREFIX}kube-system:"
-    accounts = quote_string_list(
-        sorted(name.removeprefix(prefix) for name in BUILTIN_CONTROLLERS if name.startswith(prefix))
-    )
-    others = build_username_in_cel(
-        sorted(name for name in BUILTIN_CONTROLLERS if not name.startswith(prefix))
-    )
-    return f"({others} || {USERNAME}.startsWith({quote_string(prefix)}) && {USERNAME}.substring({len(prefix)}) in {accounts})"
-
-
-def build_is_human_cel() -> str:
-    """CEL: whether the username is not a machine's. An agent with such a username matches too."""
-    return negate(_IS_MACHINE_USERNAME)
-
-
-def build_is_machine_cel() -> str:
-    """CEL: whether the requester is a machine, such as a ServiceAccount.
-
-    Built-in controllers do not count.
-    """
-    return join_with_and(_IS_MACHINE_USERNAME, negate(build_is_builtin_controller_cel()))
-
-
-def build_created_by_annotation_cel() -> str:
-    """CEL: the value that names the requester in the annotation `created-by`.
-
-    The policy needs the variables from `build_is_agent_cel_variables`.
-    """
-    return f'(variables.agent ? "" : {quote_string(PERSON_PREFIX)}) + {USERNAME}'
-
-
 def build_selector_match_cel(selector: Selector, object_variable: str) -> str:
     """CEL: whether the labels of the object `object_variable` match the selector.
 
@@ -267,8 +248,3 @@ def build_environment_covers_namespace_cel(
         negate(f"{namespace_variable}.metadata.name in {quote_string_list(environment.exclude)}"),
         selected,
     )
-
-
-def build_object_name_cel() -> str:
-    """CEL: the name of the request's object, or "" if the API server has not generated it yet."""
-    return '(object != null ? object : oldObject).metadata.?name.orValue("")'

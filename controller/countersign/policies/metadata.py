@@ -27,6 +27,7 @@ from countersign.api.names import (
     LABEL_AGENT,
     LABEL_PERSON,
     LABEL_PROTECTED,
+    PERSON_PREFIX,
 )
 from countersign.api.types import (
     GroupResource,
@@ -39,34 +40,20 @@ from countersign.decision.labels import (
 from countersign.decision.labels import (
     requires_approval_from_humans,
 )
-from countersign.kube.cel import (
-    join_with_and,
-    join_with_or,
-    negate,
-    quote_string,
-    quote_string_list,
-)
+from countersign.kube.cel import cel, quote_string
 from countersign.kube.document import Json
 from countersign.kube.terms import make_variable_term
 from countersign.policies.data_deletion import OWNERS, is_new_owner_reference
-from countersign.policies.matching import (
-    USERNAME,
-    build_created_by_annotation_cel,
-    build_is_human_cel,
-)
-from countersign.policies.objects import (
-    ClusterConfig,
-    build_resource_in_cel,
-    build_validation,
-    build_variable,
-)
+from countersign.policies.matching import IS_HUMAN, USERNAME
+from countersign.policies.objects import ClusterConfig, build_validation
 
 
 @dataclass(frozen=True, slots=True)
 class MetadataKey:
     """One label or annotation; `member` says which of the two.
 
-    `new_value` and `old_value` are CEL for its value, which is "" if it is absent.
+    `new_value` and `old_value` are CEL for its value, which is "" if it is absent. Insert them
+    with `:cel`, since they have no parentheses of their own.
     """
 
     member: str
@@ -74,14 +61,11 @@ class MetadataKey:
 
     @property
     def new_value(self) -> str:
-        return self.build_value_cel("object")
+        return f'object == null ? "" : object.metadata.?{self.member}[{quote_string(self.key)}].orValue("")'
 
     @property
     def old_value(self) -> str:
-        return self.build_value_cel("oldObject")
-
-    def build_value_cel(self, object_variable: str) -> str:
-        return f'({object_variable} == null ? "" : {object_variable}.metadata.?{self.member}[{quote_string(self.key)}].orValue(""))'
+        return f'oldObject == null ? "" : oldObject.metadata.?{self.member}[{quote_string(self.key)}].orValue("")'
 
 
 LEVEL: Final = MetadataKey("labels", LABEL_PROTECTED)
@@ -92,22 +76,53 @@ ORIGINAL: Final = MetadataKey("annotations", ANNOTATION_CREATED_AS)
 _ACCOUNTS: Final = MetadataKey("labels", LABEL_ACCOUNTS)
 
 IS_NAMESPACE: Final = 'request.resource.resource == "namespaces" && request.resource.group == ""'
-IS_CUSTOM: Final = f"!(request.resource.group in {quote_string_list(BUILT_IN_GROUPS)})"
-CREATES: Final = 'request.operation == "CREATE"'
+IS_CUSTOM: Final = cel(t"!(request.resource.group in {BUILT_IN_GROUPS})")
 IS_FROM_FILE: Final = "!has(object.metadata.uid)"
 """CEL: whether the object comes from a manifest, as with `kubectl replace`. That has no UID."""
-REPLACES_CUSTOM_RESOURCE: Final = f"{IS_FROM_FILE} && {IS_CUSTOM}"
+REPLACES_CUSTOM_RESOURCE: Final = cel(t"{IS_FROM_FILE:cel} && {IS_CUSTOM:cel}")
 KIND: Final = (
     'request.resource.resource + (request.resource.group == "" ? "" : "." + request.resource.group)'
 )
+
+CREATED_AS: Final = cel(t"""
+    {KIND:cel} + "/" + request.?namespace.orValue("")
+    + (object.metadata.?name.orValue("") == "" ? "" : "/" + object.metadata.?name.orValue(""))
+""")
+"""CEL for `render_created_as` (decision/own_work.py)."""
+_OLD_CREATED_AS: Final = cel(t"""
+    {KIND:cel} + "/" + request.?namespace.orValue("")
+    + (oldObject.metadata.?name.orValue("") == "" ? "" : "/" + oldObject.metadata.?name.orValue(""))
+""")
+IS_COPY: Final = cel(t"""
+    {ORIGINAL.new_value:cel} != ""
+    && !{IS_NAMESPACE:cel}
+    && !({CREATED_AS:cel} + "/").startsWith({ORIGINAL.new_value:cel} + "/")
+""")
+"""CEL for `is_creator_copied` (decision/own_work.py). On a namespace, nothing is a copy."""
+WAS_COPY: Final = cel(t"""
+    {ORIGINAL.old_value:cel} != ""
+    && !{IS_NAMESPACE:cel}
+    && !({_OLD_CREATED_AS:cel} + "/").startsWith({ORIGINAL.old_value:cel} + "/")
+""")
+
+_WAS_LABELLED: Final = cel(t"""
+    oldObject != null
+    && [{LABEL_AGENT}, {LABEL_PERSON}].exists(key, key in oldObject.metadata.?labels.orValue({{}}))
+""")
+_IS_OR_WAS_LABELLED: Final = cel(t"""
+    object != null
+      && [{LABEL_AGENT}, {LABEL_PERSON}].exists(key, key in object.metadata.?labels.orValue({{}}))
+    || {_WAS_LABELLED:cel}
+""")
+_SENT_CREATOR: Final = cel(t'{IS_COPY:cel} ? "" : {CREATOR.new_value:cel}')
+_STORED_CREATOR: Final = cel(t"""
+    {IS_NAMESPACE:cel} || {_WAS_LABELLED:cel} && !{WAS_COPY:cel} ? {CREATOR.old_value:cel} : ""
+""")
+
 _OWNER_DENIED_MESSAGE: Final = (
     "Namespaces and Countersign's own objects may not get ownerReferences: deleting the owner would delete them without approval. "
     "Remove metadata.ownerReferences."
 )
-
-
-def _build_has_countersign_label_cel(object_variable: str) -> str:
-    return f"{object_variable} != null && {quote_string_list((LABEL_AGENT, LABEL_PERSON))}.exists(key, key in {object_variable}.metadata.?labels.orValue({{}}))"
 
 
 def list_kinds_with_creator_annotation(cluster_config: ClusterConfig) -> frozenset[GroupResource]:
@@ -118,59 +133,24 @@ def list_kinds_with_creator_annotation(cluster_config: ClusterConfig) -> frozens
     return list_kinds_with_creator(secrets=cluster_config.history_omits_secrets)
 
 
-def build_created_as_cel(object_variable: str) -> str:
-    """CEL for `render_created_as` (decision/own_work.py)."""
-    name = f'{object_variable}.metadata.?name.orValue("")'
-    return f'{KIND} + "/" + request.?namespace.orValue("") + ({name} == "" ? "" : "/" + {name})'
-
-
-def build_is_copy_cel(object_variable: str) -> str:
-    """CEL for `is_creator_copied` (decision/own_work.py). On a namespace, nothing is a copy."""
-    original = ORIGINAL.build_value_cel(object_variable)
-    return join_with_and(
-        f'{original} != ""',
-        negate(IS_NAMESPACE),
-        f'!({build_created_as_cel(object_variable)} + "/").startsWith({original} + "/")',
-    )
-
-
-def _build_sent_creator_cel() -> str:
-    """CEL: the creator that the request names, unless it is a copy."""
-    return f'({build_is_copy_cel("object")} ? "" : {CREATOR.new_value})'
-
-
-def _build_stored_creator_cel() -> str:
-    """CEL: the creator of the stored object, if it can be trusted."""
-    is_checked = join_with_and(
-        _build_has_countersign_label_cel("oldObject"), negate(build_is_copy_cel("oldObject"))
-    )
-    return f'({join_with_or(IS_NAMESPACE, is_checked)} ? {CREATOR.old_value} : "")'
-
-
-def _build_is_labelled_cel() -> str:
-    return join_with_or(*map(_build_has_countersign_label_cel, ("object", "oldObject")))
-
-
-def build_shared_cel_variables(cluster_config: ClusterConfig) -> list[Json]:
+def build_shared_cel_variables(cluster_config: ClusterConfig) -> dict[str, str]:
     """The CEL variables that the mutating and the validating policy share.
 
     They depend on the variable `agent`.
-
-    - `isNoted`: whether objects of this kind get the annotation `created-by`.
-    - `isLabelled`: whether the new or the old object has the agent label or the person label.
-    - `asker`: the value of `created-by` that names the requester.
-    - `sent`: the `created-by` of the new object; "" if it is absent or a copy.
-    - `noted`: the `created-by` of the stored object; "" if it is absent or cannot be trusted.
     """
     noted = {kind.resource for kind in list_kinds_with_creator_annotation(cluster_config)}
-    return [
-        build_variable("isNamespace", IS_NAMESPACE),
-        build_variable("isNoted", build_resource_in_cel(sorted(noted))),
-        build_variable("isLabelled", _build_is_labelled_cel()),
-        build_variable("asker", build_created_by_annotation_cel()),
-        build_variable("sent", _build_sent_creator_cel()),
-        build_variable("noted", _build_stored_creator_cel()),
-    ]
+    return {
+        "isNamespace": IS_NAMESPACE,
+        # Whether objects of this kind get the annotation `created-by`.
+        "isNoted": cel(t"request.resource.resource in {sorted(noted)}"),
+        "isLabelled": _IS_OR_WAS_LABELLED,
+        # The value of `created-by` that names the requester.
+        "asker": cel(t'(variables.agent ? "" : {PERSON_PREFIX}) + {USERNAME:cel}'),
+        # The `created-by` of the new object; "" if it is absent or a copy.
+        "sent": _SENT_CREATOR,
+        # The `created-by` of the stored object; "" if it is absent or cannot be trusted.
+        "noted": _STORED_CREATOR,
+    }
 
 
 def build_changes_our_metadata_cel(cluster_config: ClusterConfig) -> str:
@@ -179,16 +159,16 @@ def build_changes_our_metadata_cel(cluster_config: ClusterConfig) -> str:
     Such a write changes the creator or the label `protected`, or replaces a custom resource that
     has our labels.
     """
-    creator_changes = f"{_build_sent_creator_cel()} != {_build_stored_creator_cel()}"
-    level_changes = f"{LEVEL.new_value} != {LEVEL.old_value} && {USERNAME} != {quote_string(cluster_config.operator_username)}"
-    drops_label = join_with_and(
-        REPLACES_CUSTOM_RESOURCE,
-        join_with_or(
-            *(f'{each.new_value} == "" && {each.old_value} != ""' for each in (AGENT, PERSON))
-        ),
-    )
-    other = join_with_and(_build_is_labelled_cel(), join_with_or(creator_changes, drops_label))
-    return f"({IS_NAMESPACE} ? {join_with_or(creator_changes, level_changes)} : {other})"
+    return cel(t"""
+        {IS_NAMESPACE:cel}
+        ? {_SENT_CREATOR:cel} != {_STORED_CREATOR:cel}
+          || {LEVEL.new_value:cel} != {LEVEL.old_value:cel} && {USERNAME:cel} != {cluster_config.operator_username}
+        : {_IS_OR_WAS_LABELLED:cel}
+          && ({_SENT_CREATOR:cel} != {_STORED_CREATOR:cel}
+            || {REPLACES_CUSTOM_RESOURCE:cel}
+              && ({AGENT.new_value:cel} == "" && {AGENT.old_value:cel} != ""
+                || {PERSON.new_value:cel} == "" && {PERSON.old_value:cel} != ""))
+    """)
 
 
 def are_namespace_owner_refs_restricted(
@@ -204,27 +184,25 @@ def are_namespace_owner_refs_restricted(
     )
 
 
-def build_new_owner_references_variable(cluster_config: ClusterConfig) -> Json:
-    """Build the CEL variable `owners`: the added ownerReferences whose kinds are not allowed.
+def build_new_owner_references_cel(cluster_config: ClusterConfig) -> str:
+    """CEL for the variable `owners`: the added ownerReferences whose kinds are not allowed.
 
     It depends on the variable `agent`.
 
     Agents may add none. Known kinds may own only new namespaces, since a mutating policy might add
     them to existing ones.
     """
-    kind = 'new.apiVersion + "/" + new.kind'
-    listed = join_with_or(
-        join_with_and(
-            CREATES, f"{kind} in {quote_string_list(cluster_config.new_namespace_owners)}"
-        ),
-        f"{kind} in {quote_string_list(cluster_config.owners)}",
-    )
-    allowed = join_with_and(IS_NAMESPACE, "!variables.agent", listed)
     owner = make_variable_term("new")
     is_new = make_variable_term("variables.agent").if_else(
         is_new_owner_reference(owner, by_agent=True), is_new_owner_reference(owner)
     )
-    return build_variable("owners", f"{OWNERS.cel}.filter(new, {is_new.cel} && {negate(allowed)})")
+    return cel(t"""
+        {OWNERS.cel:cel}.filter(new, {is_new.cel:cel}
+          && !({IS_NAMESPACE:cel}
+            && !variables.agent
+            && (request.operation == "CREATE" && new.apiVersion + "/" + new.kind in {cluster_config.new_namespace_owners}
+              || new.apiVersion + "/" + new.kind in {cluster_config.owners})))
+    """)
 
 
 def build_no_new_owner_refs_validation(exemption_cel: str, message_prefix: str = "") -> Json:
@@ -233,19 +211,19 @@ def build_no_new_owner_refs_validation(exemption_cel: str, message_prefix: str =
     If a controller may have sent the request, the message names the owners' kinds as the chart's
     value `namespaceOwners` needs them.
     """
-    kinds = 'variables.owners.map(new, new.apiVersion.split("/")[0] + "/" + new.kind).join(", ")'
-    by_agent = quote_string(
-        " If a controller adds them, ask the person you work for to create the namespace."
-    )
-    remedy = quote_string(
-        " Or, if one of your controllers should own namespaces, add to the chart's value namespaceOwners: "
-    )
-    more = f'!({IS_NAMESPACE}) ? "" : variables.agent ? {by_agent} : variables.owners.all(new, new.apiVersion.contains("/")) ? {remedy} + {kinds} : ""'
     return {
         **build_validation(
-            f"{exemption_cel} || variables.owners.size() == 0", _OWNER_DENIED_MESSAGE
+            cel(t"{exemption_cel:cel} || variables.owners.size() == 0"), _OWNER_DENIED_MESSAGE
         ),
-        "messageExpression": f"{quote_string(message_prefix + _OWNER_DENIED_MESSAGE)} + ({more})",
+        "messageExpression": cel(t"""
+            {message_prefix + _OWNER_DENIED_MESSAGE}
+            + (!{IS_NAMESPACE:cel} ? ""
+              : variables.agent ? " If a controller adds them, ask the person you work for to create the namespace."
+              : variables.owners.all(new, new.apiVersion.contains("/"))
+                ? " Or, if one of your controllers should own namespaces, add to the chart's value namespaceOwners: "
+                  + variables.owners.map(new, new.apiVersion.split("/")[0] + "/" + new.kind).join(", ")
+              : "")
+        """),
     }
 
 
@@ -255,19 +233,17 @@ def build_label_and_annotation_validations(
     """Build the validations for our labels and annotations.
 
     They apply to everybody, since agents can make other requesters write for them. They depend on
-    the variables from `build_shared_cel_variables` and `build_new_owner_references_variable`.
+    the variables from `build_shared_cel_variables`, and on `owners`.
     """
-    other = "object == null || !variables.isNamespace"
-    same = "variables.sent == variables.noted"
     is_asker = "variables.sent == variables.asker"
     if not cluster_config.mutating:
         # The labelling webhook learns of a new agent a second before this policy does. So accept
         # any non-human requester's plain username in the creator annotation; no person has such a
         # username.
-        is_asker = join_with_or(
-            is_asker, join_with_and(f"variables.sent == {USERNAME}", negate(build_is_human_cel()))
-        )
-    own = f"{CREATES} && ({is_asker})"
+        is_asker = cel(t"{is_asker:cel} || variables.sent == {USERNAME:cel} && !{IS_HUMAN:cel}")
+    may_add_owners = "object == null || !variables.isNamespace"
+    if not restrict_owner_references:
+        may_add_owners += " || !variables.agent"
     remedy = (
         "Another mutating policy or webhook wrote it: remove that policy or webhook."
         if cluster_config.mutating
@@ -275,22 +251,38 @@ def build_label_and_annotation_validations(
     )
     return [
         build_no_new_owner_refs_validation(
-            f'request.resource.group != "{GROUP}" && ({other}{"" if restrict_owner_references else " || !variables.agent"})'
+            cel(t"request.resource.group != {GROUP} && {may_add_owners:cel}")
         ),
         build_validation(
-            f"{other} || {LEVEL.new_value} == {LEVEL.old_value} || {USERNAME} == {quote_string(cluster_config.operator_username)}",
+            cel(t"""
+                object == null || !variables.isNamespace
+                || {LEVEL.new_value:cel} == {LEVEL.old_value:cel}
+                || {USERNAME:cel} == {cluster_config.operator_username}
+            """),
             f"Only Countersign writes the label {LEVEL.key}, which it derives from the ProtectedEnvironments. {remedy}",
         ),
         build_validation(
-            f"{other} || {same} || {own}",
+            cel(t"""
+                object == null || !variables.isNamespace
+                || variables.sent == variables.noted
+                || request.operation == "CREATE" && {is_asker:cel}
+            """),
             f"Only Countersign writes the annotation {CREATOR.key}, which says who created a namespace. {remedy}",
         ),
         build_validation(
-            f"{other} || {_ACCOUNTS.new_value} == {_ACCOUNTS.old_value} || !variables.agent",
+            cel(t"""
+                object == null || !variables.isNamespace
+                || {_ACCOUNTS.new_value:cel} == {_ACCOUNTS.old_value:cel}
+                || !variables.agent
+            """),
             f"Agents may not set the label {_ACCOUNTS.key}, which marks all ServiceAccounts of a namespace as agents: ask the person you work for to do it.",
         ),
         build_validation(
-            f'!variables.isNoted || variables.sent == "" || !variables.isLabelled || {same} || {own}',
+            cel(t"""
+                !variables.isNoted || variables.sent == "" || !variables.isLabelled
+                || variables.sent == variables.noted
+                || request.operation == "CREATE" && {is_asker:cel}
+            """),
             f"Only Countersign writes the annotation {CREATOR.key}, which says who created an object. Retry without setting or changing it. "
             + (
                 "If you did not write it, a mutating policy or webhook did: remove that policy or webhook."

@@ -7,24 +7,21 @@ anything into it, so its size is limited.
 
 from typing import Final
 
-from countersign.kube.cel import join_with_and, quote_string_list
+from countersign.kube.cel import cel
 
 MAX_MANAGED_FIELDS: Final = 16_384
 """In characters."""
 _MAX_DEPTH: Final = 4
-_NEW: Final = "object.metadata.?managedFields.orValue([])"
-_OLD: Final = "oldObject.metadata.?managedFields.orValue([])"
 
 
 def build_unchanged_cel(field: str, *except_keys: str) -> str:
     """CEL: whether the update leaves `metadata` or `spec` unchanged, apart from these keys."""
     old = f"oldObject.?{field}.orValue({{}})"
     new = f"object.?{field}.orValue({{}})"
-    is_free = f"key in {quote_string_list(except_keys)}"
-    return join_with_and(
-        f"{new}.all(key, {is_free} || {old}[?key] == {new}[?key])",
-        f"{old}.all(key, {is_free} || key in {new})",
-    )
+    return cel(t"""
+        {new:cel}.all(key, key in {except_keys} || {old:cel}[?key] == {new:cel}[?key])
+        && {old:cel}.all(key, key in {except_keys} || key in {new:cel})
+    """)
 
 
 def build_managed_fields_bounded_cel(max_size: str, max_growth: str = "0") -> str:
@@ -36,12 +33,13 @@ def build_managed_fields_bounded_cel(max_size: str, max_growth: str = "0") -> st
     The depth is checked first, because the time to measure the size grows with it.
     """
     is_shallow = _build_max_depth_cel("entry.?fieldsV1.orValue({})", _MAX_DEPTH)
-    old = f'"%s".format([{_OLD}]).size()'
-    new = f'"%s".format([{_NEW}]).size()'
-    return join_with_and(
-        f"{_NEW}.all(entry, entry in {_OLD} || {is_shallow})",
-        f"{new} <= ({max_size}) || {new} <= {old} + ({max_growth})",
-    )
+    return cel(t"""
+        object.metadata.?managedFields.orValue([]).all(entry,
+          entry in oldObject.metadata.?managedFields.orValue([]) || {is_shallow:cel})
+        && ("%s".format([object.metadata.?managedFields.orValue([])]).size() <= {max_size:cel}
+          || "%s".format([object.metadata.?managedFields.orValue([])]).size()
+            <= "%s".format([oldObject.metadata.?managedFields.orValue([])]).size() + {max_growth:cel})
+    """)
 
 
 def _build_max_depth_cel(tree: str, depth: int) -> str:

@@ -15,7 +15,7 @@ from countersign.api.deletion_triggers import DeletionTrigger
 from countersign.api.names import GROUP, OUTAGE_HINT_PATH
 from countersign.api.protected_kinds import CONFIG_KINDS
 from countersign.api.types import GroupResource, Profile, SelectorRequirement
-from countersign.kube.cel import TRUE, join_with_or, quote_string, render_map
+from countersign.kube.cel import TRUE, join_with_or
 from countersign.kube.document import Json, JsonObject
 from countersign.kube.owner import OWNER_CLUSTER_ROLE, build_owner_reference
 from countersign.kube.syntax import is_label_key
@@ -214,27 +214,18 @@ def build_named_match_condition(name: str, expression: str) -> Json:
     return {"name": name, "expression": expression}
 
 
-def build_variable(name: str, expression: str) -> Json:
-    return {"name": name, "expression": expression}
-
-
 def build_validation(expression: str, message: str) -> Json:
     """Build a validation that denies the request with `message` if `expression` is false."""
     return {"expression": expression, "message": message, "reason": "Forbidden"}
 
 
-def build_is_agent_cel_variables(agent_shards: Sequence[AgentShard]) -> list[Json]:
+def build_is_agent_cel_variables(agent_shards: Sequence[AgentShard]) -> dict[str, str]:
     """Build the CEL variables `agent0` … and `agent`, which say whether the requester is an agent.
 
     Each shard has its own expression, since the length of an expression is limited.
     """
-    parts = [
-        build_variable(f"agent{index}", shard.match_cel) for index, shard in enumerate(agent_shards)
-    ]
-    return [
-        *parts,
-        build_variable("agent", join_with_or(*(f"variables.{part['name']}" for part in parts))),
-    ]
+    parts = {f"agent{index}": shard.match_cel for index, shard in enumerate(agent_shards)}
+    return {**parts, "agent": join_with_or(*(f"variables.{name}" for name in parts))}
 
 
 def build_agents_only_match_conditions(agent_shards: Sequence[AgentShard]) -> list[Json]:
@@ -254,26 +245,17 @@ def build_agents_only_match_conditions(agent_shards: Sequence[AgentShard]) -> li
     )
 
 
-def build_is_agent_variable_after_match(agent_shards: Sequence[AgentShard]) -> list[Json]:
+def build_is_agent_variable_after_match(agent_shards: Sequence[AgentShard]) -> dict[str, str]:
     """Build the variable `agent` for a policy that uses `build_agents_only_match_conditions`.
 
     If only agents' requests pass that condition, the variable is simply true, so the API server
     need not compile their names again.
     """
-    return (
-        [build_variable("agent", TRUE)]
-        if len(agent_shards) == 1
-        else build_is_agent_cel_variables(agent_shards)
-    )
+    return {"agent": TRUE} if len(agent_shards) == 1 else build_is_agent_cel_variables(agent_shards)
 
 
 def build_agent_policy_spec(
-    agent_shards: Sequence[AgentShard],
-    match_constraints: Json,
-    validations: Sequence[Json],
-    *,
-    conditions: Sequence[Json] = (),
-    variables: Sequence[Json] = (),
+    agent_shards: Sequence[AgentShard], match_constraints: Json, validations: Sequence[Json]
 ) -> Json:
     """Build the spec of a policy about agents' requests.
 
@@ -282,8 +264,8 @@ def build_agent_policy_spec(
     return {
         "failurePolicy": "Fail",
         "matchConstraints": match_constraints,
-        "matchConditions": [*conditions, *build_agents_only_match_conditions(agent_shards)],
-        "variables": [*build_is_agent_variable_after_match(agent_shards), *variables],
+        "matchConditions": build_agents_only_match_conditions(agent_shards),
+        "variables": build_is_agent_variable_after_match(agent_shards),
         "validations": list(validations),
     }
 
@@ -296,6 +278,8 @@ def build_validating_policy(
     actions: Sequence[str] = ("Deny",),
 ) -> list[AdmissionObject]:
     """Build a ValidatingAdmissionPolicy and its binding, which has the same name.
+
+    In `spec`, `variables` maps each name to its expression. A variable can use those before it.
 
     Our policies have no parameters. The API server handles an error about a parameter before it
     evaluates matchConditions: until it has read the parameter, it denies everybody's matching
@@ -312,7 +296,7 @@ def build_validating_policy(
     bound: Json = {"policyName": name, "validationActions": list(actions)}
     if selectors["namespaceSelector"] or selectors["objectSelector"]:
         bound["matchResources"] = selectors
-    policy = _build_manifest(cluster_config, kind, name, spec=ruled)
+    policy = _build_manifest(cluster_config, kind, name, spec=_list_variables(ruled))
     binding = _build_manifest(cluster_config, f"{kind}Binding", name, spec=bound)
     return [AdmissionObject(policy), AdmissionObject(binding)]
 
@@ -323,11 +307,19 @@ def build_mutating_policy(
     """A MutatingAdmissionPolicy and its binding."""
     kind = "MutatingAdmissionPolicy"
     return [
-        AdmissionObject(_build_manifest(cluster_config, kind, name, spec=spec)),
+        AdmissionObject(_build_manifest(cluster_config, kind, name, spec=_list_variables(spec))),
         AdmissionObject(
             _build_manifest(cluster_config, f"{kind}Binding", name, spec={"policyName": name})
         ),
     ]
+
+
+def _list_variables(spec: Json) -> Json:
+    """Return a policy's spec with its `variables` as the list that the API server takes."""
+    if "variables" not in spec:
+        return spec
+    variables = [{"name": name, "expression": text} for name, text in spec["variables"].items()]
+    return {**spec, "variables": variables}
 
 
 def switch_to_warn_and_audit(admission_objects: Sequence[AdmissionObject]) -> list[AdmissionObject]:
@@ -455,26 +447,6 @@ def build_namespace_name_selector(names: Collection[str], operator: str = "In") 
             {"key": "kubernetes.io/metadata.name", "operator": operator, "values": sorted(names)}
         ]
     }
-
-
-def build_resource_in_cel(resources: Sequence[str]) -> str:
-    return f"request.resource.resource in [{', '.join(quote_string(resource) for resource in resources)}]"
-
-
-def build_operation_in_cel(*names: str) -> str:
-    return f"request.operation in [{', '.join(quote_string(name) for name in names)}]"
-
-
-def build_subresource_is_cel(name: str = "") -> str:
-    """CEL: whether the request is for this subresource.
-
-    Without a name: whether it is for the object itself.
-    """
-    return f'request.?subResource.orValue("") == {quote_string(name)}'
-
-
-def render_string_map(values: Mapping[str, str]) -> str:
-    return render_map({key: quote_string(value) for key, value in values.items()})
 
 
 def _build_manifest(cluster_config: ClusterConfig, kind: str, name: str, **parts: Any) -> Json:

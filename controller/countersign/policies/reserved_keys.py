@@ -9,13 +9,9 @@ Removing a key is allowed, because `kubectl replace` removes all of them.
 from typing import Final
 
 from countersign.api import names
-from countersign.kube.cel import join_with_or, negate, quote_string, quote_string_list
+from countersign.kube.cel import cel
 from countersign.kube.document import Json
-from countersign.policies.metadata import IS_NAMESPACE
-from countersign.policies.objects import (
-    build_operation_in_cel,
-    build_validation,
-)
+from countersign.policies.objects import build_validation
 
 _ALLOWED_KEYS: Final = (
     names.LABEL_AGENT,
@@ -36,32 +32,28 @@ _MESSAGE: Final = "Agents may not set Countersign's internal labels and annotati
 
 
 def build_reserved_key_validation() -> Json:
-    """The validation for the policy `countersign-label`. It depends on the variable `agent`."""
-    keys = f"({_build_new_keys_cel('labels')} + {_build_new_keys_cel('annotations')})"
+    """The validation for the policy `countersign-label`. It needs `agent` and `isNamespace`."""
+    keys = cel(t"{_build_new_keys_cel('labels'):cel} + {_build_new_keys_cel('annotations'):cel}")
     validation = build_validation(
-        join_with_or(_build_is_unconcerned_cel(), f"{keys}.size() == 0"), f"{_MESSAGE}them."
+        cel(t"""
+            !variables.agent
+            || !(request.operation in ["CREATE", "UPDATE"])
+            // Our custom resources have stricter policies of their own.
+            || request.resource.group == {names.GROUP}
+            || {keys:cel}.size() == 0
+        """),
+        f"{_MESSAGE}them.",
     )
-    return {**validation, "messageExpression": f'{quote_string(_MESSAGE)} + {keys}[0] + "."'}
-
-
-def _build_is_unconcerned_cel() -> str:
-    """CEL: whether the request is anything but an agent's creation or update of a user's object.
-
-    Our custom resources are left out, because they have stricter policies of their own.
-    """
-    return join_with_or(
-        "!variables.agent",
-        negate(build_operation_in_cel("CREATE", "UPDATE")),
-        f"request.resource.group == {quote_string(names.GROUP)}",
-    )
+    return {**validation, "messageExpression": cel(t'{_MESSAGE} + {keys:cel}[0] + "."')}
 
 
 def _build_new_keys_cel(member: str) -> str:
     """CEL: the reserved keys that the request adds or changes."""
     new = f"object.?metadata.{member}.orValue({{}})"
-    is_allowed = join_with_or(
-        f"key in {quote_string_list(_ALLOWED_KEYS)}",
-        f"key == {quote_string(names.ANNOTATION_ENVIRONMENTS)} && !({IS_NAMESPACE})",
-        f"oldObject != null && oldObject.?metadata.{member}[?key] == optional.of({new}[key])",
-    )
-    return f"{new}.filter(key, key.matches({quote_string(_OUR_KEYS)}) && !({is_allowed}))"
+    old_value = f"oldObject.?metadata.{member}[?key]"
+    return cel(t"""
+        {new:cel}.filter(key, key.matches({_OUR_KEYS})
+          && !(key in {_ALLOWED_KEYS}
+            || key == {names.ANNOTATION_ENVIRONMENTS} && !variables.isNamespace
+            || oldObject != null && {old_value:cel} == optional.of({new:cel}[key])))
+    """)

@@ -9,26 +9,26 @@ from collections.abc import Sequence
 from typing import Final
 
 from countersign.api.outcomes import ReviewerVerdict
-from countersign.kube.cel import (
-    FALSE,
-    join_with_and,
-    join_with_or,
-    negate,
-    quote_string,
-    quote_string_list,
-)
-from countersign.policies.matching import USERNAME, build_is_human_cel
-from countersign.policies.objects import (
-    ClusterConfig,
-    build_operation_in_cel,
-    build_resource_in_cel,
-)
+from countersign.kube.cel import FALSE, cel
+from countersign.policies.matching import IS_HUMAN, USERNAME
+from countersign.policies.objects import ClusterConfig
 from countersign.policies.shards import AgentShard
 
-_KEY_FIELDS: Final = ("keys", "confirmingKeys")
 _MAX_ENTRIES: Final = 8
 _MAX_ANNOTATION_LENGTH: Final = 8192  # `kubectl apply` copies the signature into an annotation
 _MAX_KEY_LENGTH: Final = 320  # the longest key of an annotation, after "f:"
+
+ONLY_REMOVES_KEYS: Final = cel(t"""
+    request.resource.resource == "reviewers"
+    && request.operation == "UPDATE"
+    && has(object.spec) && has(oldObject.spec)
+    && object.spec != oldObject.spec
+    && object.spec.all(field, field in ["keys", "confirmingKeys"] || object.spec[?field] == oldObject.spec[?field])
+    && oldObject.spec.all(field, field in ["keys", "confirmingKeys"] || object.spec[?field] == oldObject.spec[?field])
+    && object.spec.?keys.orValue([]).all(key, key in oldObject.spec.?keys.orValue([]))
+    && object.spec.?confirmingKeys.orValue([]).all(key, key in oldObject.spec.?confirmingKeys.orValue([]))
+""")
+"""CEL: an update of a Reviewer changes its spec only by removing keys."""
 
 
 def build_is_small_rejection_cel(
@@ -45,56 +45,29 @@ def build_is_small_rejection_cel(
     is_agent = FALSE
     if len(agent_shards) == 1:
         is_agent = agent_shards[0].match_cel
-    return join_with_and(
-        build_resource_in_cel(["approvals"]),
-        f'object.?spec.decision.orValue("") == {quote_string(ReviewerVerdict.REJECT)}',
-        join_with_or(build_is_human_cel(), f"{USERNAME} == {quote_string(web_ui)}"),
-        negate(is_agent),
-        "object.metadata.?finalizers.orValue([]).size() == 0",
-        "object.metadata.?ownerReferences.orValue([]).size() == 0",
-        f"object.metadata.?labels.orValue({{}}).size() <= {_MAX_ENTRIES}",
-        f"object.metadata.?annotations.orValue({{}}).size() <= {_MAX_ENTRIES}",
-        f"object.metadata.?annotations.orValue({{}}).all(key, object.metadata.annotations[key].size() <= {_MAX_ANNOTATION_LENGTH})",
-        "object.metadata.?managedFields.orValue([]).size() <= 1",
-        f"object.metadata.?managedFields.orValue([]).all(entry, {_build_is_small_field_entry_cel()})",
-    )
-
-
-def _build_is_small_field_entry_cel() -> str:
-    """CEL: `entry` of managedFields is small. A client can send any tree of fields there."""
-    tree = "entry.?fieldsV1.orValue({})"
-    return join_with_and(
-        f'entry.?apiVersion.orValue("").size() <= {_MAX_KEY_LENGTH}',
-        # The deepest field of an Approval is like f:metadata, f:labels, f:KEY.
-        _build_is_small_tree_cel(tree, depth=3),
-    )
+    # The deepest field of an Approval is like f:metadata, f:labels, f:KEY.
+    is_small_tree = _build_is_small_tree_cel("entry.?fieldsV1.orValue({})", depth=3)
+    return cel(t"""
+        request.resource.resource == "approvals"
+        && object.?spec.decision.orValue("") == {ReviewerVerdict.REJECT}
+        && ({IS_HUMAN:cel} || {USERNAME:cel} == {web_ui})
+        && !{is_agent:cel}
+        && object.metadata.?finalizers.orValue([]).size() == 0
+        && object.metadata.?ownerReferences.orValue([]).size() == 0
+        && object.metadata.?labels.orValue({{}}).size() <= {_MAX_ENTRIES}
+        && object.metadata.?annotations.orValue({{}}).size() <= {_MAX_ENTRIES}
+        && object.metadata.?annotations.orValue({{}}).all(key, object.metadata.annotations[key].size() <= {_MAX_ANNOTATION_LENGTH})
+        // A client can send any tree of fields in managedFields.
+        && object.metadata.?managedFields.orValue([]).size() <= 1
+        && object.metadata.?managedFields.orValue([]).all(entry,
+          entry.?apiVersion.orValue("").size() <= {_MAX_KEY_LENGTH} && {is_small_tree:cel})
+    """)
 
 
 def _build_is_small_tree_cel(tree: str, depth: int) -> str:
     if depth == 0:
         return f"{tree}.size() == 0"
     key = f"key{depth}"
-    child = join_with_and(
-        f"{key}.size() <= {_MAX_KEY_LENGTH}", _build_is_small_tree_cel(f"{tree}[{key}]", depth - 1)
-    )
+    is_small_child = _build_is_small_tree_cel(f"{tree}[{key}]", depth - 1)
     # One more, for the key ".", which stands for the map itself.
-    return join_with_and(f"{tree}.size() <= {_MAX_ENTRIES + 1}", f"{tree}.all({key}, {child})")
-
-
-def build_only_removes_keys_cel() -> str:
-    """CEL: an update of a Reviewer changes its spec only by removing keys."""
-    lists = quote_string_list(_KEY_FIELDS)
-    return join_with_and(
-        build_resource_in_cel(["reviewers"]),
-        build_operation_in_cel("UPDATE"),
-        "has(object.spec) && has(oldObject.spec)",
-        "object.spec != oldObject.spec",
-        *(
-            f"{each}.spec.all(field, field in {lists} || object.spec[?field] == oldObject.spec[?field])"
-            for each in ("object", "oldObject")
-        ),
-        *(
-            f"object.spec.?{field}.orValue([]).all(key, key in oldObject.spec.?{field}.orValue([]))"
-            for field in _KEY_FIELDS
-        ),
-    )
+    return f"{tree}.size() <= {_MAX_ENTRIES + 1} && {tree}.all({key}, {key}.size() <= {_MAX_KEY_LENGTH} && {is_small_child})"

@@ -12,14 +12,15 @@ from countersign.decision.identify import BUILTIN_CONTROLLERS, SERVICE_ACCOUNT_P
 from countersign.kube.cel import (
     build_cel_lookup_table,
     build_cel_table_lookup,
+    cel,
     join_with_or,
     quote_string,
     quote_string_list,
 )
 from countersign.policies.matching import (
     ADMISSION_REQUESTER,
+    IS_BUILTIN_CONTROLLER,
     RequesterFields,
-    build_is_builtin_controller_cel,
     build_subject_match_cel,
     lower_ascii,
 )
@@ -73,12 +74,12 @@ class AgentShard:
 
     @property
     def match_except_controllers_cel(self) -> str:
-        """Like `match_cel`, but it never matches a built-in controller (invariant 9).
+        """Like `match_cel`, but it never matches a built-in controller.
 
-        That holds whatever an AgentIdentity names.
+        That holds whatever an AgentIdentity names (invariant "built-in controllers").
         """
         if self.others or not BUILTIN_CONTROLLERS.isdisjoint(self.named):
-            return f"({self.match_cel}) && !{build_is_builtin_controller_cel()}"
+            return cel(t"{self.match_cel:cel} && !{IS_BUILTIN_CONTROLLER:cel}")
         return self.match_cel
 
     @property

@@ -11,15 +11,9 @@ from countersign.api import sentences
 from countersign.api.names import GROUP
 from countersign.api.suspension import POLICY, describe_suspension
 from countersign.api.types import AgentIdentity, Suspension
-from countersign.kube.cel import (
-    join_with_and,
-    join_with_or,
-    negate,
-    quote_string,
-    quote_string_list,
-)
+from countersign.kube.cel import cel
 from countersign.kube.document import Json
-from countersign.policies.matching import build_object_name_cel
+from countersign.policies.matching import OBJECT_NAME
 from countersign.policies.narrow_updates import (
     MAX_MANAGED_FIELDS,
     build_managed_fields_bounded_cel,
@@ -31,36 +25,30 @@ from countersign.policies.objects import (
     ResourceRule,
     build_match_constraints,
     build_named_match_condition,
-    build_operation_in_cel,
-    build_resource_in_cel,
-    build_subresource_is_cel,
     build_validating_policy,
     build_validation,
-    build_variable,
 )
 from countersign.policies.shards import split_identities_into_cel_shards
 
-_IS_AGENT_IDENTITY: Final = join_with_and(
-    f"request.resource.group == {quote_string(GROUP)}", build_resource_in_cel(["agentidentities"])
-)
-# The dry run that checks whether a suspension is enforced: it expects a denial that names the ID.
-_IS_PROBE: Final = join_with_and(
-    _IS_AGENT_IDENTITY, build_subresource_is_cel("status"), "request.?dryRun.orValue(false)"
-)
-_REMOVES_SUBJECT: Final = join_with_and(
-    _IS_AGENT_IDENTITY,
-    build_subresource_is_cel(),
-    join_with_or(
-        build_operation_in_cel("DELETE"),
-        join_with_and(
-            build_operation_in_cel("UPDATE"),
-            "!oldObject.spec.subjects.all(subject, subject in object.spec.subjects)",
-        ),
-    ),
-)
-"""CEL: whether the request deletes an AgentIdentity or removes one of its subjects.
+_IS_AGENT_IDENTITY: Final = cel(t"""
+    request.resource.group == {GROUP} && request.resource.resource == "agentidentities"
+""")
+_RENEWS_LEASE: Final = cel(t"""
+    request.resource.group == "coordination.k8s.io"
+    && request.resource.resource == "leases"
+    && request.operation == "UPDATE"
+    && request.namespace != "kube-node-lease"
+    && {build_unchanged_cel("spec", "renewTime"):cel}
+    && {build_unchanged_cel("metadata", "managedFields"):cel}
+    && {build_managed_fields_bounded_cel(str(MAX_MANAGED_FIELDS)):cel}
+    && timestamp(object.?spec.renewTime.orValue("1970-01-01T00:00:00Z"))
+      >= timestamp(oldObject.?spec.renewTime.orValue("1970-01-01T00:00:00Z"))
+""")
+"""CEL: whether the request only renews a Lease, as leader election does.
 
-After that, the policy would no longer match the agent.
+A suspended agent may still do that, since one that loses its Lease would keep restarting. It must
+not take or end the Lease of a controller or a node. Nothing says whose a Lease is, so the agent may
+only move `renewTime` forward.
 """
 
 
@@ -81,12 +69,12 @@ def build_suspension_policies(
         "matchConditions": [
             build_named_match_condition(
                 "a-suspended-agent",
-                join_with_or(shards[0].match_except_controllers_cel, _IS_AGENT_IDENTITY),
+                cel(t"{shards[0].match_except_controllers_cel:cel} || {_IS_AGENT_IDENTITY:cel}"),
             )
         ]
         if len(shards) == 1
         else [],
-        "variables": [build_variable("renews", _build_lease_renewal_cel())],
+        "variables": {"renews": _RENEWS_LEASE},
         "validations": [
             validation
             for suspension, agents in groups.items()
@@ -106,45 +94,30 @@ def _build_suspension_validations(
     """
     for shard in split_identities_into_cel_shards(agents).shards:
         names = sorted({*shard.others, *(name for each in shard.named.values() for name in each)})
-        named = f"{build_object_name_cel()} in {quote_string_list(names)}"
-        yield _build_denying_validation(
-            join_with_and(shard.match_except_controllers_cel, "!variables.renews"),
+        yield build_validation(
+            cel(t"!{shard.match_except_controllers_cel:cel} || variables.renews"),
             f"{sentences.AGENT_SUSPENDED} {describe_suspension(suspension)}. Nothing was changed. You can still read. "
             "Stop your task, do not retry or look for another way, and tell the person you work for.",
         )
-        yield _build_denying_validation(
-            join_with_and(_IS_PROBE, named),
+        yield build_validation(
+            cel(t"""
+                // The dry run that checks whether a suspension is enforced expects this denial.
+                !({_IS_AGENT_IDENTITY:cel}
+                  && request.?subResource.orValue("") == "status"
+                  && request.?dryRun.orValue(false)
+                  && {OBJECT_NAME:cel} in {names})
+            """),
             sentences.render_suspension_dry_run_denial(suspension.id),
         )
-        yield _build_denying_validation(
-            join_with_and(_REMOVES_SUBJECT, named),
+        yield build_validation(
+            cel(t"""
+                // Without its AgentIdentity or one of its subjects, this policy would miss the agent.
+                !({_IS_AGENT_IDENTITY:cel}
+                  && request.?subResource.orValue("") == ""
+                  && (request.operation == "DELETE"
+                    || request.operation == "UPDATE" && !oldObject.spec.subjects.all(subject, subject in object.spec.subjects))
+                  && {OBJECT_NAME:cel} in {names})
+            """),
             "This agent is suspended, and could write again without its AgentIdentity or one of its subjects. "
             "First end the suspension with `kubectl countersign resume`.",
         )
-
-
-def _build_denying_validation(condition_cel: str, message: str) -> Json:
-    return build_validation(negate(condition_cel), message)
-
-
-def _build_renew_time_cel(lease: str) -> str:
-    return f'timestamp({lease}.?spec.renewTime.orValue("1970-01-01T00:00:00Z"))'
-
-
-def _build_lease_renewal_cel() -> str:
-    """CEL: whether the request only renews a Lease, as leader election does.
-
-    A suspended agent may still do that, since one that loses its Lease would keep restarting. It
-    must not take or end the Lease of a controller or a node. Nothing says whose a Lease is, so the
-    agent may only move `renewTime` forward.
-    """
-    return join_with_and(
-        'request.resource.group == "coordination.k8s.io"',
-        build_resource_in_cel(["leases"]),
-        build_operation_in_cel("UPDATE"),
-        'request.namespace != "kube-node-lease"',
-        build_unchanged_cel("spec", "renewTime"),
-        build_unchanged_cel("metadata", "managedFields"),
-        build_managed_fields_bounded_cel(str(MAX_MANAGED_FIELDS)),
-        f"{_build_renew_time_cel('object')} >= {_build_renew_time_cel('oldObject')}",
-    )

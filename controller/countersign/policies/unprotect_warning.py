@@ -16,12 +16,12 @@ from typing import Final
 
 from countersign.api.names import ANNOTATION_ENVIRONMENTS, GROUP
 from countersign.api.types import Mode, ProtectedEnvironment, Reviewer
-from countersign.kube.cel import FALSE, TRUE, join_with_and, negate, quote_string, quote_string_list
+from countersign.kube.cel import FALSE, TRUE, cel, join_with_and, negate, quote_string
 from countersign.policies import metadata
 from countersign.policies.last_reviewers import build_last_reviewer_removal_warning
 from countersign.policies.matching import (
+    IS_BUILTIN_CONTROLLER,
     build_environment_covers_namespace_cel,
-    build_is_builtin_controller_cel,
 )
 from countersign.policies.objects import (
     NAMESPACES,
@@ -31,13 +31,10 @@ from countersign.policies.objects import (
     build_match_constraints,
     build_named_match_condition,
     build_validating_policy,
-    build_variable,
 )
 from countersign.policies.retained_volumes import build_temporary_retain_warning
 
 NAME: Final = "countersign-leaving"
-_OLD_LABELS: Final = "oldObject.metadata.?labels.orValue({})"
-_NEW_LABELS: Final = "object.metadata.?labels.orValue({})"
 # The maximum length of a CEL expression, in characters. The API server takes seconds to compile one
 # of 30,000, and rejects one of 100,000.
 _MAX_EXPRESSION_LENGTH: Final = 8_000
@@ -66,6 +63,23 @@ def build_lost_protection_warning_policies(
     warns_about_owners = metadata.are_namespace_owner_refs_restricted(
         enforced, agents=agents
     ) and not metadata.are_namespace_owner_refs_restricted(environments, agents=agents)
+    variables = {
+        "left": cel(t"""
+            {metadata.IS_NAMESPACE:cel} && oldObject != null
+            && object.metadata.?labels.orValue({{}}) != oldObject.metadata.?labels.orValue({{}})
+            ? {left:cel} : []
+        """),
+        "warnings": warnings,
+    }
+    validations = [last_reviewer]
+    if warns_about_owners:
+        variables["agent"] = FALSE
+        variables["owners"] = metadata.build_new_owner_references_cel(cluster_config)
+        validations.append(
+            metadata.build_no_new_owner_refs_validation(
+                cel(t"!{metadata.IS_NAMESPACE:cel}"), "countersign: Enforce mode will deny this. "
+            )
+        )
     spec = {
         "failurePolicy": "Ignore",
         "matchConstraints": build_match_constraints(
@@ -77,53 +91,26 @@ def build_lost_protection_warning_policies(
         ),
         "matchConditions": [
             build_named_match_condition(
-                "not-a-built-in-controller", negate(build_is_builtin_controller_cel())
+                "not-a-built-in-controller", cel(t"!{IS_BUILTIN_CONTROLLER:cel}")
             )
         ],
-        "variables": [
-            build_variable(
-                "left",
-                f"{metadata.IS_NAMESPACE} && oldObject != null && {_NEW_LABELS} != {_OLD_LABELS} ? {left} : []",
-            ),
-            warnings,
-            *(
-                [
-                    build_variable("agent", FALSE),
-                    metadata.build_new_owner_references_variable(cluster_config),
-                ]
-                if warns_about_owners
-                else []
-            ),
-        ],
+        "variables": variables,
         "validations": [
-            last_reviewer,
-            *(
-                [
-                    metadata.build_no_new_owner_refs_validation(
-                        negate(metadata.IS_NAMESPACE),
-                        "countersign: Enforce mode will deny this. ",
-                    )
-                ]
-                if warns_about_owners
-                else []
-            ),
+            *validations,
             {
                 "expression": "variables.left.size() == 0",
                 "message": "This change takes the namespace out of a ProtectedEnvironment.",
-                "messageExpression": _build_warning_message_cel(what),
+                "messageExpression": cel(t"""
+                    {f"countersign: this {what} the namespace "} + object.metadata.name
+                    + " out of " + variables.left.join(", ")
+                    + ". If you did not mean to change its labels, a mutating policy or webhook did."
+                """),
             },
             build_temporary_retain_warning(),
         ],
         "auditAnnotations": [{"key": "left", "valueExpression": 'variables.left.join(", ")'}],
     }
     return build_validating_policy(cluster_config, NAME, spec, actions=["Warn", "Audit"])
-
-
-def _build_warning_message_cel(verb: str) -> str:
-    return (
-        f'{quote_string(f"countersign: this {verb} the namespace ")} + object.metadata.name + {quote_string(" out of ")} + variables.left.join(", ")'
-        f" + {quote_string('. If you did not mean to change its labels, a mutating policy or webhook did.')}"
-    )
 
 
 def _build_environments_left_cel(environments: Iterable[ProtectedEnvironment]) -> str:
@@ -142,11 +129,15 @@ def _build_environments_possibly_left_cel(environments: Iterable[ProtectedEnviro
     that the namespace's annotation lists. With too many such labels, every label counts.
     """
     keys = sorted({key for each in environments for key in _list_selector_keys(each)})
-    changed = f"{quote_string_list(keys)}.exists(key, {_OLD_LABELS}[?key] != {_NEW_LABELS}[?key])"
+    changed = cel(t"""
+        {keys}.exists(key, oldObject.metadata.?labels.orValue({{}})[?key] != object.metadata.?labels.orValue({{}})[?key])
+    """)
     if len(changed) > _MAX_EXPRESSION_LENGTH:
         changed = TRUE
-    noted = f'oldObject.metadata.?annotations[{quote_string(ANNOTATION_ENVIRONMENTS)}].orValue("its environments")'
-    return f'({changed} ? {noted} : "").split(",").filter(name, name != "")'
+    return cel(t"""
+        ({changed:cel} ? oldObject.metadata.?annotations[{ANNOTATION_ENVIRONMENTS}].orValue("its environments") : "")
+          .split(",").filter(name, name != "")
+    """)
 
 
 def _list_selector_keys(environment: ProtectedEnvironment) -> Iterable[str]:

@@ -13,7 +13,7 @@ from typing import Final
 from countersign.api.advance_retention import HOLD_POLICY, LABEL_VALUE
 from countersign.api.names import LABEL_KEPT
 from countersign.api.retained_volumes import RETAIN
-from countersign.kube.cel import join_with_and, join_with_or, negate, quote_string
+from countersign.kube.cel import cel
 from countersign.policies.matching import USERNAME
 from countersign.policies.objects import (
     AdmissionObject,
@@ -32,15 +32,13 @@ _MESSAGE: Final = (
 
 
 def build_volume_hold(cluster_config: ClusterConfig) -> list[AdmissionObject]:
-    # The operator's dry run must also work on a volume that is on Retain (volumes/hold_trial.py).
-    is_trial = f"{USERNAME} == {quote_string(cluster_config.operator_username)}"
-    must_wait = join_with_and(
-        'object.?status.phase.orValue("") == "Released"',
-        'oldObject.?status.phase.orValue("") != "Released"',
-        join_with_or(
-            f"object.spec.persistentVolumeReclaimPolicy != {quote_string(RETAIN)}", is_trial
-        ),
-    )
+    may_proceed = cel(t"""
+        object.?status.phase.orValue("") != "Released"
+        || oldObject.?status.phase.orValue("") == "Released"
+        || object.spec.persistentVolumeReclaimPolicy == {RETAIN}
+          // The operator's dry run must also work on a volume that is on Retain (volumes/hold_trial.py).
+          && {USERNAME:cel} != {cluster_config.operator_username}
+    """)
     constraints = build_match_constraints(
         ResourceRule("", ["persistentvolumes/status"], ["UPDATE"])
     )
@@ -48,7 +46,7 @@ def build_volume_hold(cluster_config: ClusterConfig) -> list[AdmissionObject]:
     spec = {
         "failurePolicy": "Fail",
         "matchConstraints": constraints,
-        "validations": [build_validation(negate(must_wait), _MESSAGE)],
+        "validations": [build_validation(may_proceed, _MESSAGE)],
     }
     hold = build_validating_policy(cluster_config, HOLD_POLICY, spec)
     for admission_object in hold:

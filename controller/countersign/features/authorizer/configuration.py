@@ -18,7 +18,7 @@ from urllib.parse import urlsplit
 
 from countersign.api.types import AgentIdentity
 from countersign.features.authorizer.rule import build_match_condition
-from countersign.kube.cel import quote_string
+from countersign.kube.cel import cel
 from countersign.policies.matching import ACCESS_REVIEW_REQUESTER
 from countersign.policies.shards import AgentShard, split_identities_into_cel_shards
 
@@ -155,7 +155,7 @@ def _render_webhook_authorizer_entry(
     conditions = (
         build_match_condition(installation.namespace),
         agent_shard.match_cel,
-        f'{quote_string(digest)} != ""',
+        cel(t'{digest} != ""'),
     )
     return (
         f"- type: Webhook\n"

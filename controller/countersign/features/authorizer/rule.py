@@ -15,13 +15,7 @@ from dataclasses import dataclass
 
 from countersign.api.history import get_history_namespace
 from countersign.decision.identify import Actor, Agent
-from countersign.kube.cel import (
-    join_with_and,
-    join_with_or,
-    negate,
-    quote_string,
-    quote_string_list,
-)
+from countersign.kube.cel import cel, join_with_and, join_with_or
 from countersign.rbac.bypasses import (
     BYPASSES,
     OUR_NAMESPACE_PLACEHOLDER,
@@ -106,7 +100,7 @@ def build_match_condition(our_namespace: str) -> str:
         for bypass in BYPASSES
         for denied in bypass.deny_rules
     )
-    return join_with_and("has(request.resourceAttributes)", join_with_or(*denials))
+    return cel(t"has(request.resourceAttributes) && {join_with_or(*denials):cel}")
 
 
 def _build_deny_rule_cel(rule: AuthorizerDenyRule, our_namespace: str) -> str:
@@ -115,44 +109,30 @@ def _build_deny_rule_cel(rule: AuthorizerDenyRule, our_namespace: str) -> str:
     The API server evaluates it for every request, so the condition that is most often false comes
     first.
     """
-    verb, group, namespace = (
-        f"request.resourceAttributes.{name}" for name in ("verb", "group", "namespace")
-    )
-    return join_with_and(
-        *([f"{group} in {quote_string_list(rule.groups)}"] if rule.groups else []),
-        *(
-            [join_with_or(*(_build_resource_cel(resource) for resource in rule.resources))]
-            if rule.resources
-            else []
-        ),
-        *(
-            [join_with_or(*(f"{verb}.startsWith({quote_string(prefix)})" for prefix in rule.verbs))]
-            if rule.verbs
-            else []
-        ),
-        *(
-            [negate(f"{verb} in {quote_string_list(rule.exempt_verbs)}")]
-            if rule.exempt_verbs
-            else []
-        ),
-        *(
-            [f"{namespace} in {quote_string_list(_resolve_denied_namespaces(rule, our_namespace))}"]
-            if rule.namespaces
-            else []
-        ),
-    )
+    conditions = []
+    if rule.groups:
+        conditions.append(cel(t"request.resourceAttributes.group in {rule.groups}"))
+    if rule.resources:
+        conditions.append(join_with_or(*map(_build_resource_cel, rule.resources)))
+    if rule.verbs:
+        verbs = [cel(t"request.resourceAttributes.verb.startsWith({verb})") for verb in rule.verbs]
+        conditions.append(join_with_or(*verbs))
+    if rule.exempt_verbs:
+        conditions.append(cel(t"!(request.resourceAttributes.verb in {rule.exempt_verbs})"))
+    if rule.namespaces:
+        namespaces = _resolve_denied_namespaces(rule, our_namespace)
+        conditions.append(cel(t"request.resourceAttributes.namespace in {namespaces}"))
+    return join_with_and(*conditions)
 
 
 def _build_resource_cel(resource: str) -> str:
     name, _, subresource = resource.partition("/")
-    same_resource = f"request.resourceAttributes.resource == {quote_string(name)}"
-    return (
-        join_with_and(
-            same_resource, f"request.resourceAttributes.subresource == {quote_string(subresource)}"
-        )
-        if subresource
-        else same_resource
-    )
+    if not subresource:
+        return cel(t"request.resourceAttributes.resource == {name}")
+    return cel(t"""
+        request.resourceAttributes.resource == {name}
+        && request.resourceAttributes.subresource == {subresource}
+    """)
 
 
 def _resolve_denied_namespaces(rule: AuthorizerDenyRule, our_namespace: str) -> tuple[str, ...]:

@@ -56,7 +56,7 @@ _REREAD_INTERVAL: Final = 60.0  # seconds
 
 _log: Final = logging.getLogger(__name__)
 
-PrivilegedAccountsProvider = Callable[
+type PrivilegedAccountsProvider = Callable[
     [Sequence[AgentIdentity], Sequence[ProtectedEnvironment]], Awaitable[PrivilegedAccounts]
 ]
 

@@ -14,7 +14,7 @@ from typing import Final
 from countersign.api.names import ANNOTATION_CREATED_BY
 from countersign.api.protected_kinds import DATA_KINDS, RUNNING_KINDS, SCALABLE_KINDS
 from countersign.api.types import AgentIdentity, Mode, Profile, ProtectedEnvironment
-from countersign.kube.cel import FALSE, join_with_and, join_with_or, negate, quote_string
+from countersign.kube.cel import FALSE, cel, join_with_and, join_with_or, negate
 from countersign.policies.matching import (
     USERNAME,
     build_environment_covers_namespace_cel,
@@ -28,21 +28,54 @@ from countersign.policies.objects import (
     build_is_agent_variable_after_match,
     build_match_constraints,
     build_named_match_condition,
-    build_operation_in_cel,
-    build_resource_in_cel,
     build_rules_for_kinds,
-    build_subresource_is_cel,
     build_validating_policy,
     build_validation,
-    build_variable,
 )
 from countersign.policies.shards import AgentShard
 
 NAME: Final = "countersign-hardened-emptying"
 NAME_DEFINITIONS: Final = "countersign-hardened-definitions"
-_NAMESPACE: Final = "namespaceObject"
 _ASK: Final = "ask the person you work for to do it."
 _KEDA_PAUSED_ANNOTATION: Final = "autoscaling.keda.sh/paused-replicas"
+
+_DELETES_COLLECTION: Final = 'request.operation == "DELETE" && request.?name.orValue("") == ""'
+"""CEL: the API server runs admission for each object of a deletecollection, without a name."""
+
+_HAD_REPLICAS: Final = cel(t"""
+    has(oldObject.spec) && type(oldObject.spec) == map
+    && "replicas" in oldObject.spec && type(oldObject.spec.replicas) == int
+""")
+_HAS_REPLICAS: Final = cel(t"""
+    has(object.spec) && type(object.spec) == map
+    && "replicas" in object.spec && type(object.spec.replicas) == int
+""")
+_SCALES_TO_ZERO: Final = cel(t"""
+    request.operation == "UPDATE"
+    // The subresource `scale` omits a 0.
+    && (request.?subResource.orValue("") == "scale"
+        && ({_HAD_REPLICAS:cel} ? oldObject.spec.replicas : 0) > 0
+        && ({_HAS_REPLICAS:cel} ? object.spec.replicas : 0) == 0
+      || request.?subResource.orValue("") == ""
+        && ({_HAD_REPLICAS:cel} ? oldObject.spec.replicas : -1) > 0
+        && ({_HAS_REPLICAS:cel} ? object.spec.replicas : -1) == 0)
+    // The webhook handles Deployments and StatefulSets, whose scaling to zero can be approved.
+    && !(request.resource.group == "apps" && request.resource.resource in {[kind.resource for kind in SCALABLE_KINDS]})
+""")
+_AUTOSCALES_TO_ZERO: Final = cel(t"""
+    // A HorizontalPodAutoscaler gets a minimum of zero (the feature HPAScaleToZero).
+    request.operation in ["CREATE", "UPDATE"]
+      && request.resource.group == "autoscaling" && request.resource.resource == "horizontalpodautoscalers"
+      && request.?subResource.orValue("") == ""
+      && object.spec.?minReplicas.orValue(1) == 0
+    // A ScaledObject is paused at zero. KEDA also reads `00` and `+0` as zero.
+    || request.operation in ["CREATE", "UPDATE"]
+      && request.resource.group == "keda.sh" && request.resource.resource == "scaledobjects"
+      && request.?subResource.orValue("") == ""
+      && object.metadata.?annotations[?{_KEDA_PAUSED_ANNOTATION}].orValue("").matches("^[+-]?0+$")
+      && (oldObject == null
+        || !oldObject.metadata.?annotations[?{_KEDA_PAUSED_ANNOTATION}].orValue("").matches("^[+-]?0+$"))
+""")
 
 
 def build_destructive_update_policies(
@@ -91,35 +124,25 @@ def _build_workload_policy(
             *build_agents_only_match_conditions(agent_shards),
             build_named_match_condition(
                 "emptying",
-                join_with_or(
-                    _build_delete_collection_cel(),
-                    _build_scale_to_zero_cel(),
-                    _build_autoscale_to_zero_cel(),
-                ),
+                cel(t"""
+                    {_DELETES_COLLECTION:cel} || {_SCALES_TO_ZERO:cel} || {_AUTOSCALES_TO_ZERO:cel}
+                """),
             ),
         ],
-        "variables": [
-            *build_is_agent_variable_after_match(agent_shards),
-            build_variable("shared", build_is_shared_agent_cel(identities)),
-            build_variable("held", _build_protected_namespace_cel(cluster_config, environments)),
-        ],
+        "variables": {
+            **build_is_agent_variable_after_match(agent_shards),
+            "shared": build_is_shared_agent_cel(identities),
+            "held": _build_protected_namespace_cel(cluster_config, environments),
+        },
         "validations": [
             build_validation(
-                negate(
-                    join_with_and(
-                        _build_delete_collection_cel(), "variables.agent", "variables.held"
-                    )
-                ),
+                cel(t"!({_DELETES_COLLECTION:cel} && variables.agent && variables.held)"),
                 "Agents may not delete whole collections (deletecollection) in a protected namespace. Delete only the objects that you need to, each by its name.",
             ),
             build_validation(
-                negate(
-                    join_with_and(
-                        join_with_or(_build_scale_to_zero_cel(), _build_autoscale_to_zero_cel()),
-                        "variables.agent",
-                        "variables.held",
-                    )
-                ),
+                cel(t"""
+                    !(({_SCALES_TO_ZERO:cel} || {_AUTOSCALES_TO_ZERO:cel}) && variables.agent && variables.held)
+                """),
                 f"Agents may not scale this workload to zero in a protected namespace. Keep at least one replica, or {_ASK}",
             ),
         ],
@@ -142,20 +165,18 @@ def _build_protected_namespace_cel(
     """
     inside = [
         join_with_and(
-            build_environment_covers_namespace_cel(environment, _NAMESPACE),
+            build_environment_covers_namespace_cel(environment, "namespaceObject"),
             negate(_build_namespace_created_by_agent_cel(cluster_config, environment.own_work)),
         )
         for environment in environments
     ]
-    exact = join_with_or(f"{_NAMESPACE} == null", join_with_or(*inside))
+    exact = join_with_or("namespaceObject == null", join_with_or(*inside))
     if len(exact) <= _MAX_EXPRESSION_LENGTH:
         return exact
     bounds = [environment.own_work for environment in environments]
     strictest = None if None in bounds else min(bound for bound in bounds if bound is not None)
-    return join_with_or(
-        f"{_NAMESPACE} == null",
-        negate(_build_namespace_created_by_agent_cel(cluster_config, strictest)),
-    )
+    is_own_work = _build_namespace_created_by_agent_cel(cluster_config, strictest)
+    return cel(t"namespaceObject == null || !{is_own_work:cel}")
 
 
 def _build_namespace_created_by_agent_cel(
@@ -167,85 +188,14 @@ def _build_namespace_created_by_agent_cel(
     """
     if max_age is None or cluster_config.now is None:
         return FALSE
-    since = cluster_config.now - max_age
-    return join_with_and(
-        "!variables.shared",
-        f'{_NAMESPACE}.metadata.?annotations[?{quote_string(ANNOTATION_CREATED_BY)}].orValue("") == {USERNAME}',
-        # At run time creationTimestamp is a string, although its declared type is a timestamp
-        # (k8s.io/apiserver pkg/admission/plugin/cel/compile.go).
-        f"timestamp(dyn({_NAMESPACE}.metadata.creationTimestamp)) >= timestamp({quote_string(since.strftime('%Y-%m-%dT%H:%M:%SZ'))})",
-    )
-
-
-def _build_delete_collection_cel() -> str:
-    """CEL: whether this is a deletecollection.
-
-    The API server then runs admission for each object, and the request has no name.
-    """
-    return join_with_and(build_operation_in_cel("DELETE"), 'request.?name.orValue("") == ""')
-
-
-def _build_scale_to_zero_cel() -> str:
-    """CEL: whether the request scales an object to zero, other than a Deployment or StatefulSet.
-
-    It may use the `scale` subresource (which omits a 0), or change the object itself.
-    """
-    scale = join_with_and(
-        build_subresource_is_cel("scale"),
-        f"{_build_replicas_cel('oldObject', '0')} > 0",
-        f"{_build_replicas_cel('object', '0')} == 0",
-    )
-    whole = join_with_and(
-        build_subresource_is_cel(),
-        f"{_build_replicas_cel('oldObject', '-1')} > 0",
-        f"{_build_replicas_cel('object', '-1')} == 0",
-    )
-    # The webhook handles Deployments and StatefulSets, whose scaling to zero can be approved.
-    handled_by_webhook = join_with_and(
-        'request.resource.group == "apps"',
-        build_resource_in_cel([kind.resource for kind in SCALABLE_KINDS]),
-    )
-    return join_with_and(
-        build_operation_in_cel("UPDATE"), join_with_or(scale, whole), negate(handled_by_webhook)
-    )
-
-
-def _build_replicas_cel(object_variable: str, default: str) -> str:
-    return (
-        f'(has({object_variable}.spec) && type({object_variable}.spec) == map && "replicas" in {object_variable}.spec && type({object_variable}.spec.replicas) == int '
-        f"? {object_variable}.spec.replicas : {default})"
-    )
-
-
-def _build_autoscale_to_zero_cel() -> str:
-    """CEL: whether the request lets an autoscaler scale a workload to zero.
-
-    It writes a HorizontalPodAutoscaler with a minimum of zero (the feature HPAScaleToZero), or
-    pauses a KEDA ScaledObject at zero. KEDA also reads `00` and `+0` as zero.
-    """
-    kind = join_with_and(
-        build_operation_in_cel("CREATE", "UPDATE"),
-        'request.resource.group == "autoscaling"',
-        build_resource_in_cel(["horizontalpodautoscalers"]),
-    )
-    paused, before = (
-        f'{tree}.metadata.?annotations[?{quote_string(_KEDA_PAUSED_ANNOTATION)}].orValue("").matches("^[+-]?0+$")'
-        for tree in ("object", "oldObject")
-    )
-    keda = join_with_and(
-        build_operation_in_cel("CREATE", "UPDATE"),
-        'request.resource.group == "keda.sh"',
-        build_resource_in_cel(["scaledobjects"]),
-    )
-    return join_with_or(
-        join_with_and(kind, build_subresource_is_cel(), "object.spec.?minReplicas.orValue(1) == 0"),
-        join_with_and(
-            keda,
-            build_subresource_is_cel(),
-            paused,
-            join_with_or("oldObject == null", negate(before)),
-        ),
-    )
+    since = (cluster_config.now - max_age).strftime("%Y-%m-%dT%H:%M:%SZ")
+    return cel(t"""
+        !variables.shared
+        && namespaceObject.metadata.?annotations[?{ANNOTATION_CREATED_BY}].orValue("") == {USERNAME:cel}
+        // At run time creationTimestamp is a string, although its declared type is a timestamp
+        // (k8s.io/apiserver pkg/admission/plugin/cel/compile.go).
+        && timestamp(dyn(namespaceObject.metadata.creationTimestamp)) >= timestamp({since})
+    """)
 
 
 def _build_crd_policy(
@@ -264,7 +214,7 @@ def _build_crd_policy(
         "variables": build_is_agent_variable_after_match(agent_shards),
         "validations": [
             build_validation(
-                join_with_or("object.spec == oldObject.spec", "!variables.agent"),
+                "object.spec == oldObject.spec || !variables.agent",
                 f"Agents may not change the spec of a CustomResourceDefinition, since that can hide or empty all of its objects: {_ASK}",
             ),
         ],

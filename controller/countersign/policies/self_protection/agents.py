@@ -12,15 +12,8 @@ from typing import Final
 from countersign.api.history import INSIDE_POLICY, get_history_namespace
 from countersign.api.names import GROUP, RBAC
 from countersign.api.types import GroupResource
-from countersign.kube.cel import (
-    join_with_and,
-    join_with_or,
-    negate,
-    quote_string_list,
-)
-from countersign.policies.matching import (
-    build_object_name_cel,
-)
+from countersign.kube.cel import cel
+from countersign.policies.matching import OBJECT_NAME
 from countersign.policies.objects import (
     NAMESPACES,
     OWN_KINDS,
@@ -32,10 +25,8 @@ from countersign.policies.objects import (
     build_match_constraints,
     build_named_match_condition,
     build_namespace_name_selector,
-    build_resource_in_cel,
     build_validating_policy,
     build_validation,
-    build_variable,
 )
 from countersign.policies.self_protection.undo_data import build_undo_data_validations
 from countersign.policies.shards import AgentShard
@@ -57,7 +48,6 @@ _AUTH_API_GROUPS: Final = ("authentication.k8s.io", "authorization.k8s.io")
 Such a webhook sees everybody's tokens, and can rewrite an access review so that it checks a
 different user.
 """
-_REMOVES_WEBHOOK: Final = "oldObject != null && oldObject.?webhooks.orValue([]).exists(old, object == null || !object.?webhooks.orValue([]).exists(new, new.name == old.name))"
 _ASK_SPONSOR: Final = "ask the person you work for to do it."
 
 
@@ -80,10 +70,7 @@ def build_policies_restricting_agents(
 def _build_restricted_kinds_policy(
     cluster_config: ClusterConfig, agent_shards: Sequence[AgentShard]
 ) -> list[AdmissionObject]:
-    ours = f'request.resource.group == "{GROUP}"'
-    permissions = f'request.resource.group == "{RBAC}"'
-    flows = 'request.resource.group == "flowcontrol.apiserver.k8s.io"'
-    asked = f"object != null && object.?webhooks.orValue([]).exists(hook, hook.?rules.orValue([]).exists(rule, rule.?apiGroups.orValue([]).exists(group, group in {quote_string_list((GROUP, *_AUTH_API_GROUPS, '*'))})))"
+    aggregation_prefix = f"{GROUP}/aggregate-"
     spec = build_agent_policy_spec(
         agent_shards,
         build_match_constraints(
@@ -109,75 +96,56 @@ def _build_restricted_kinds_policy(
         ),
         [
             build_validation(
-                negate(join_with_and(flows, "variables.agent")),
+                '!(request.resource.group == "flowcontrol.apiserver.k8s.io" && variables.agent)',
                 f"Agents may not write FlowSchemas or PriorityLevelConfigurations, which can block other people's requests: {_ASK_SPONSOR}",
             ),
             build_validation(
-                negate(
-                    join_with_and(
-                        build_resource_in_cel(_WEBHOOK_CONFIGURATIONS), "variables.agent", asked
-                    )
-                ),
+                cel(t"""
+                    !(request.resource.resource in {_WEBHOOK_CONFIGURATIONS}
+                      && variables.agent
+                      && object != null
+                      && object.?webhooks.orValue([]).exists(hook, hook.?rules.orValue([]).exists(rule,
+                        rule.?apiGroups.orValue([]).exists(group, group in {[GROUP, *_AUTH_API_GROUPS, "*"]}))))
+                """),
                 f"Agents may not create webhooks for {GROUP}, {' or '.join(_AUTH_API_GROUPS)}, or for all API groups: name the groups that it needs, or {_ASK_SPONSOR}",
             ),
             build_validation(
-                negate(
-                    join_with_and(
-                        build_resource_in_cel(_WEBHOOK_CONFIGURATIONS),
-                        "variables.agent",
-                        _REMOVES_WEBHOOK,
-                    )
-                ),
+                cel(t"""
+                    !(request.resource.resource in {_WEBHOOK_CONFIGURATIONS}
+                      && variables.agent
+                      && oldObject != null
+                      && oldObject.?webhooks.orValue([]).exists(old,
+                        object == null || !object.?webhooks.orValue([]).exists(new, new.name == old.name)))
+                """),
                 f"Agents may not delete webhook configurations or remove webhooks from them, since the history cannot record that: {_ASK_SPONSOR}",
             ),
             build_validation(
-                negate(join_with_and(ours, "variables.agent")),
+                cel(t"!(request.resource.group == {GROUP} && variables.agent)"),
                 f"Agents may not create, change or delete Reviewers, AgentIdentities or ProtectedEnvironments: {_ASK_SPONSOR}",
             ),
             build_validation(
-                negate(
-                    join_with_and(permissions, _build_is_countersign_rbac_cel(), "variables.agent")
-                ),
+                cel(t"""
+                    // Our roles and bindings, bindings to those roles, and roles that aggregate into them.
+                    !(request.resource.group == {RBAC}
+                      && (variables.name == "countersign" || variables.name.startsWith("countersign-")
+                        || variables.role == "countersign" || variables.role.startsWith("countersign-")
+                        || object != null && object.metadata.?labels.orValue({{}}).exists(key, key.startsWith({aggregation_prefix}))
+                        || oldObject != null && oldObject.metadata.?labels.orValue({{}}).exists(key, key.startsWith({aggregation_prefix})))
+                      && variables.agent)
+                """),
                 f"Agents may not change Countersign's roles and their bindings: {_ASK_SPONSOR}",
             ),
             build_validation(
-                negate(
-                    join_with_and(
-                        'request.resource.group == "apiregistration.k8s.io"', "variables.agent"
-                    )
-                ),
+                '!(request.resource.group == "apiregistration.k8s.io" && variables.agent)',
                 f"Agents may not write APIServices, which can redirect any API to another server: {_ASK_SPONSOR}",
             ),
         ],
-        variables=[
-            build_variable("name", build_object_name_cel()),
-            build_variable(
-                "role", '(object == null ? oldObject : object).?roleRef.name.orValue("")'
-            ),
-        ],
     )
+    spec["variables"] |= {
+        "name": OBJECT_NAME,
+        "role": '(object == null ? oldObject : object).?roleRef.name.orValue("")',
+    }
     return build_validating_policy(cluster_config, NAME, spec)
-
-
-def _build_is_countersign_rbac_cel() -> str:
-    """Return CEL that matches Countersign's roles and bindings.
-
-    It also matches bindings to those roles, and roles that aggregate into them.
-    """
-    return join_with_or(
-        _build_is_countersign_name_cel("variables.name"),
-        _build_is_countersign_name_cel("variables.role"),
-        _render_aggregation_label_cel("object"),
-        _render_aggregation_label_cel("oldObject"),
-    )
-
-
-def _build_is_countersign_name_cel(name: str) -> str:
-    return f'{name} == "countersign" || {name}.startsWith("countersign-")'
-
-
-def _render_aggregation_label_cel(object_variable: str) -> str:
-    return f'{object_variable} != null && {object_variable}.metadata.?labels.orValue({{}}).exists(key, key.startsWith("{GROUP}/aggregate-"))'
 
 
 def _build_countersign_namespace_policy(
@@ -196,7 +164,7 @@ def _build_countersign_namespace_policy(
         # For a Namespace, the API server sets `request.namespace` to the object's own name.
         "matchConditions": [
             build_named_match_condition(
-                "in-our-namespace", f'request.?namespace.orValue("") in {quote_string_list(ours)}'
+                "in-our-namespace", cel(t'request.?namespace.orValue("") in {ours}')
             )
         ],
         "variables": build_is_agent_cel_variables(agent_shards),

@@ -20,17 +20,11 @@ from typing import Final
 from countersign.api.history import NAME as HISTORY
 from countersign.api.history import get_history_namespace
 from countersign.api.names import GROUP
-from countersign.kube.cel import (
-    join_with_and,
-    join_with_or,
-    negate,
-    quote_string,
-    quote_string_list,
-)
+from countersign.kube.cel import cel
 from countersign.kube.owner import OWNER_CLUSTER_ROLE
 from countersign.policies.agent_label import NAME as LABEL
 from countersign.policies.data_deletion import GAINS_OWNER
-from countersign.policies.matching import USERNAME, build_object_name_cel
+from countersign.policies.matching import OBJECT_NAME, USERNAME
 from countersign.policies.objects import (
     CONFIGURATION,
     GARBAGE_COLLECTORS,
@@ -39,15 +33,12 @@ from countersign.policies.objects import (
     ResourceRule,
     build_match_constraints,
     build_named_match_condition,
-    build_operation_in_cel,
-    build_resource_in_cel,
-    build_subresource_is_cel,
     build_validating_policy,
     build_validation,
 )
 from countersign.policies.self_protection.webhook_shape import (
     MUTATED_CONFIGURATION_MESSAGE,
-    STRUCTURE_VARIABLE,
+    STRUCTURES,
     build_calls_our_webhook_cel,
     build_same_webhook_structure_cel,
 )
@@ -67,49 +58,29 @@ _FLOW_CONTROL_RESOURCES: Final = (
     "prioritylevelconfigurations",
     "prioritylevelconfigurations/status",
 )
-# People uninstall by deleting the file in deploy/manifests, which begins with both namespaces.
-_HISTORY_INSTALLED_WITHOUT_HELM: Final = (
-    'oldObject.metadata.?labels["app.kubernetes.io/managed-by"].orValue("") == "kubectl"'
-)
 
 
 def build_self_protection_policies(
     cluster_config: ClusterConfig, webhook_configuration: AdmissionObject
 ) -> list[AdmissionObject]:
     """Return both copies of the policy, which must accept `webhook_configuration`."""
-    webhook, definition, role = (
-        build_resource_in_cel(_WEBHOOK_CONFIGURATIONS),
-        build_resource_in_cel(["customresourcedefinitions"]),
-        build_resource_in_cel(["clusterroles"]),
-    )
-    name = build_object_name_cel()
-    by_operator = f"{USERNAME} == {quote_string(cluster_config.operator_username)}"
-    collected = join_with_and(
-        build_operation_in_cel("DELETE"), f"{USERNAME} in {quote_string_list(GARBAGE_COLLECTORS)}"
-    )
-    served = build_resource_in_cel(["apiservices"])
-    flows = build_resource_in_cel(["flowschemas", "prioritylevelconfigurations"])
-    written = join_with_and(
-        webhook,
-        build_operation_in_cel("CREATE", "UPDATE"),
-        f"{name} == {quote_string(CONFIGURATION)}",
-    )
-    # the API server itself registers an APIService for each CRD
-    by_server = f'{USERNAME} == "system:apiserver"'
-    namespace = build_resource_in_cel(["namespaces"])
-    history_namespace = get_history_namespace(cluster_config.namespace)
-    home = join_with_and(namespace, f"{name} == {quote_string(cluster_config.namespace)}")
-    store = join_with_and(namespace, f"{name} == {quote_string(history_namespace)}")
-    uninstall = f"helm uninstall countersign --namespace {cluster_config.namespace}"
-    ours = join_with_or(
-        home,
-        store,
-        join_with_and(webhook, f"{name} in {quote_string_list((CONFIGURATION, HISTORY, LABEL))}"),
-        join_with_and(definition, f"{name}.endsWith({quote_string('.' + GROUP)})"),
-        join_with_and(served, f"{name}.endsWith({quote_string('.' + GROUP)})"),
-        join_with_and(role, f"{name} == {quote_string(OWNER_CLUSTER_ROLE)}"),
-        join_with_and(flows, f"{name}.startsWith({quote_string(_PREFIX)})"),
-    )
+    namespace = cluster_config.namespace
+    history_namespace = get_history_namespace(namespace)
+    uninstall = f"helm uninstall countersign --namespace {namespace}"
+    is_ours = cel(t"""
+        request.resource.resource == "namespaces" && {OBJECT_NAME:cel} == {namespace}
+        || request.resource.resource == "namespaces" && {OBJECT_NAME:cel} == {history_namespace}
+        || request.resource.resource in {_WEBHOOK_CONFIGURATIONS} && {OBJECT_NAME:cel} in [{CONFIGURATION}, {HISTORY}, {LABEL}]
+        || request.resource.resource == "customresourcedefinitions" && {OBJECT_NAME:cel}.endsWith({"." + GROUP})
+        || request.resource.resource == "apiservices" && {OBJECT_NAME:cel}.endsWith({"." + GROUP})
+        || request.resource.resource == "clusterroles" && {OBJECT_NAME:cel} == {OWNER_CLUSTER_ROLE}
+        || request.resource.resource in ["flowschemas", "prioritylevelconfigurations"] && {OBJECT_NAME:cel}.startsWith({_PREFIX})
+    """)
+    is_still_installed = cel(t"""
+        // Uninstalling removes the operator's permissions at once, but these policies seconds later.
+        authorizer.serviceAccount({namespace}, {OWNER_CLUSTER_ROLE})
+          .group({GROUP}).resource("protectedenvironments").subresource("status").check("patch").allowed()
+    """)
     spec = {
         "failurePolicy": "Fail",
         "matchConstraints": build_match_constraints(
@@ -130,90 +101,109 @@ def build_self_protection_policies(
                 _FLOW_CONTROL_RESOURCES,
                 ["CREATE", "UPDATE", "DELETE"],
             ),
-            ResourceRule(
-                "", ["namespaces"], ["DELETE"], names=[cluster_config.namespace, history_namespace]
-            ),
+            ResourceRule("", ["namespaces"], ["DELETE"], names=[namespace, history_namespace]),
         ),
-        "matchConditions": [build_named_match_condition("one-of-ours", ours)],
-        "variables": [STRUCTURE_VARIABLE],
+        "matchConditions": [build_named_match_condition("one-of-ours", is_ours)],
+        "variables": {
+            "frames": STRUCTURES,
+            "name": OBJECT_NAME,
+            "isWebhook": cel(t"request.resource.resource in {_WEBHOOK_CONFIGURATIONS}"),
+            "writes": 'request.operation in ["CREATE", "UPDATE"]',
+            "byOperator": cel(t"{USERNAME:cel} == {cluster_config.operator_username}"),
+            # The API server itself registers an APIService for each CRD.
+            "byServer": cel(t'{USERNAME:cel} == "system:apiserver"'),
+            "isCollected": cel(t"""
+                request.operation == "DELETE" && {USERNAME:cel} in {GARBAGE_COLLECTORS}
+            """),
+        },
         "validations": [
             build_validation(
-                join_with_or(negate(webhook), by_operator, collected),
+                "!variables.isWebhook || variables.byOperator || variables.isCollected",
                 f"The webhook configuration {CONFIGURATION} is managed by Countersign's operator, and nobody else may change it. To remove Countersign, uninstall its Helm release.",
             ),
             build_validation(
-                join_with_or(
-                    negate(definition),
-                    by_operator,
-                    join_with_and(build_subresource_is_cel("status"), by_server),
-                    _render_crd_unchanged_cel(),
-                ),
+                cel(t"""
+                    request.resource.resource != "customresourcedefinitions"
+                    || variables.byOperator
+                    || request.?subResource.orValue("") == "status" && variables.byServer
+                    // `kubectl apply`, Argo CD and Flux repeatedly send updates that change only their
+                    // own annotations and labels.
+                    || request.operation == "UPDATE"
+                      && request.?subResource.orValue("") == ""
+                      && object.spec == oldObject.spec
+                      && object.metadata.?finalizers == oldObject.metadata.?finalizers
+                      && object.metadata.?ownerReferences == oldObject.metadata.?ownerReferences
+                """),
                 "Countersign's CustomResourceDefinitions are managed and upgraded by its operator, so do not apply them yourself. "
                 "Deleting one would delete all its objects: uninstall the Helm release first.",
             ),
             build_validation(
-                join_with_or(
-                    negate(join_with_and(definition, build_operation_in_cel("CREATE", "UPDATE"))),
-                    'object.?spec.conversion.strategy.orValue("None") == "None"',
-                ),
+                cel(t"""
+                    !(request.resource.resource == "customresourcedefinitions" && variables.writes)
+                    || object.?spec.conversion.strategy.orValue("None") == "None"
+                """),
                 "Countersign's CustomResourceDefinitions may not have a conversion webhook, which could forge Approvals. Remove spec.conversion. "
                 "If you did not set it, remove the mutating policy or webhook that does.",
             ),
             build_validation(
-                join_with_or(negate(served), by_server, by_operator),
+                'request.resource.resource != "apiservices" || variables.byServer || variables.byOperator',
                 f"The API {GROUP} must be served by its CustomResourceDefinitions, because another server could forge Approvals. Do not change its APIService.",
             ),
             build_validation(
-                join_with_or(
-                    negate(join_with_and(served, build_operation_in_cel("CREATE", "UPDATE"))),
-                    "!has(object.spec) || !has(object.spec.service)",
-                ),
+                cel(t"""
+                    !(request.resource.resource == "apiservices" && variables.writes)
+                    || !has(object.spec) || !has(object.spec.service)
+                """),
                 f"The API {GROUP} may not be redirected to another server. Remove spec.service. "
                 "If you did not set it, remove the mutating policy or webhook that does.",
             ),
             build_validation(
-                join_with_or(negate(role), (~GAINS_OWNER).cel),
+                cel(t'request.resource.resource != "clusterroles" || !{GAINS_OWNER.cel:cel}'),
                 f"The ClusterRole {OWNER_CLUSTER_ROLE} may not have ownerReferences, because Countersign's admission policies and webhook configurations are deleted with it. Remove metadata.ownerReferences.",
             ),
             build_validation(
-                join_with_or(negate(flows), by_operator, by_server, collected),
+                cel(t"""
+                    !(request.resource.resource in ["flowschemas", "prioritylevelconfigurations"])
+                    || variables.byOperator || variables.byServer || variables.isCollected
+                """),
                 f"FlowSchemas and PriorityLevelConfigurations named {_PREFIX}… are managed by Countersign's operator. Choose another name.",
             ),
             build_validation(
-                join_with_or(
-                    negate(home),
-                    collected,
-                    _build_installed_without_helm_cel(),
-                    negate(_build_countersign_still_installed_cel(cluster_config)),
-                ),
+                cel(t"""
+                    !(request.resource.resource == "namespaces" && variables.name == {namespace})
+                    || variables.isCollected
+                    // Without Helm, people uninstall by deleting the file in deploy/manifests, which
+                    // begins with both namespaces.
+                    || oldObject.metadata.?labels["app.kubernetes.io/part-of"].orValue("") == "countersign"
+                    || !{is_still_installed:cel}
+                """),
                 f"Deleting Countersign's namespace would leave its admission policies and webhooks behind, and Helm could no longer remove them. A cluster administrator must uninstall it first: {uninstall}",
             ),
             build_validation(
-                join_with_or(
-                    negate(store),
-                    collected,
-                    _HISTORY_INSTALLED_WITHOUT_HELM,
-                    negate(_build_countersign_still_installed_cel(cluster_config)),
-                ),
+                cel(t"""
+                    !(request.resource.resource == "namespaces" && variables.name == {history_namespace})
+                    || variables.isCollected
+                    // It was installed without Helm, as above.
+                    || oldObject.metadata.?labels["app.kubernetes.io/managed-by"].orValue("") == "kubectl"
+                    || !{is_still_installed:cel}
+                """),
                 f"The namespace {history_namespace} holds the copies that `undo` restores, so it cannot be deleted while Countersign is installed. "
                 f"To erase copies, run: kubectl countersign discard. To remove Countersign, run: {uninstall}",
             ),
             build_validation(
-                join_with_or(
-                    negate(
-                        join_with_and(
-                            webhook,
-                            build_operation_in_cel("CREATE", "UPDATE"),
-                            f"{name} in {quote_string_list((HISTORY, LABEL))}",
-                        )
-                    ),
-                    build_calls_our_webhook_cel(cluster_config),
-                ),
+                cel(t"""
+                    !(variables.isWebhook && variables.writes && variables.name in [{HISTORY}, {LABEL}])
+                    || {build_calls_our_webhook_cel(cluster_config):cel}
+                """),
                 MUTATED_CONFIGURATION_MESSAGE,
             ),
             *(
                 build_validation(
-                    join_with_or(negate(written), demand), MUTATED_CONFIGURATION_MESSAGE
+                    cel(t"""
+                        !(variables.isWebhook && variables.writes && variables.name == {CONFIGURATION})
+                        || {demand:cel}
+                    """),
+                    MUTATED_CONFIGURATION_MESSAGE,
                 )
                 for demand in build_same_webhook_structure_cel(webhook_configuration)
             ),
@@ -223,35 +213,3 @@ def build_self_protection_policies(
         *build_validating_policy(cluster_config, NAME, spec),
         *build_validating_policy(cluster_config, SECOND_NAME, spec),
     ]
-
-
-def _build_installed_without_helm_cel() -> str:
-    """Return CEL that detects an installation without Helm.
-
-    Its namespace is in the manifest file that people delete to uninstall (deploy/manifests).
-    """
-    return 'oldObject.metadata.?labels["app.kubernetes.io/part-of"].orValue("") == "countersign"'
-
-
-def _build_countersign_still_installed_cel(cluster_config: ClusterConfig) -> str:
-    """Return CEL that checks whether the operator still has its permissions.
-
-    Uninstalling removes those immediately, but these policies only some seconds later.
-    """
-    account = f"authorizer.serviceAccount({quote_string(cluster_config.namespace)}, {quote_string(OWNER_CLUSTER_ROLE)})"
-    return f"{account}.group({quote_string(GROUP)}).resource('protectedenvironments').subresource('status').check('patch').allowed()"
-
-
-def _render_crd_unchanged_cel() -> str:
-    """Return CEL that matches an update that leaves a CRD effectively unchanged.
-
-    `kubectl apply`, Argo CD and Flux send such updates repeatedly, with their own annotations and
-    labels.
-    """
-    return join_with_and(
-        build_operation_in_cel("UPDATE"),
-        build_subresource_is_cel(),
-        "object.spec == oldObject.spec",
-        "object.metadata.?finalizers == oldObject.metadata.?finalizers",
-        "object.metadata.?ownerReferences == oldObject.metadata.?ownerReferences",
-    )

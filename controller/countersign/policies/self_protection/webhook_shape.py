@@ -14,10 +14,11 @@ operator sees it in the API server's response, and applies fallback policies
 from collections.abc import Sequence
 from typing import Final
 
-from countersign.kube.cel import join_with_and, quote_string, quote_string_list, render_constant
+from countersign.kube.cel import cel
 from countersign.kube.document import Json
 from countersign.policies.objects import (
     CONFIGURATION,
+    WEBHOOK_SERVICE,
     AdmissionObject,
     ClusterConfig,
     build_client_config,
@@ -32,21 +33,24 @@ _SCALAR_FIELDS: Final = ("name", "failurePolicy", "matchPolicy", "sideEffects", 
 _SELECTORS: Final = ("namespaceSelector", "objectSelector")
 _RULE_LIST_FIELDS: Final = ("apiGroups", "apiVersions", "operations", "resources")
 _SERVICE_FIELDS: Final = ("namespace", "name", "port", "path")
-_STRUCTURE_CEL: Final = " + ".join(
-    [
-        f"[{', '.join(f'string(hook.{key})' for key in _SCALAR_FIELDS)}]",
-        "(has(hook.clientConfig.url) ? [string(hook.clientConfig.url)] : "
-        f"[{', '.join(f'string(hook.clientConfig.service.{key})' for key in _SERVICE_FIELDS)}])",
-        "hook.admissionReviewVersions.map(each, string(each))",
-        "hook.?matchConditions.orValue([]).map(each, string(each.name))",
-        *(
-            f'[string(size(hook.{key}))] + hook.{key}.?matchExpressions.orValue([]).map(each, each.key + "=" + each.operator)'
-            for key in _SELECTORS
-        ),
-        f'hook.rules.map(rule, {quote_string_list(_RULE_LIST_FIELDS)}.map(key, string(size(rule[key])) + rule[key].join(",")).join(";") + rule.scope)',
-    ]
-)
-"""The CEL equivalent of `_list_webhook_structure_values`.
+STRUCTURES: Final = cel(t"""
+    object.?webhooks.orValue([]).map(hook, has(hook.rules)
+      ? ([string(hook.name), string(hook.failurePolicy), string(hook.matchPolicy), string(hook.sideEffects), string(hook.timeoutSeconds)]
+        + (has(hook.clientConfig.url)
+          ? [string(hook.clientConfig.url)]
+          : [string(hook.clientConfig.service.namespace), string(hook.clientConfig.service.name),
+            string(hook.clientConfig.service.port), string(hook.clientConfig.service.path)])
+        + hook.admissionReviewVersions.map(each, string(each))
+        + hook.?matchConditions.orValue([]).map(each, string(each.name))
+        + [string(size(hook.namespaceSelector))]
+        + hook.namespaceSelector.?matchExpressions.orValue([]).map(each, each.key + "=" + each.operator)
+        + [string(size(hook.objectSelector))]
+        + hook.objectSelector.?matchExpressions.orValue([]).map(each, each.key + "=" + each.operator)
+        + hook.rules.map(rule,
+          {_RULE_LIST_FIELDS}.map(key, string(size(rule[key])) + rule[key].join(",")).join(";") + rule.scope)).join(" ")
+      : "")
+""")
+"""The CEL equivalent of `_list_webhook_structure_values`, for the policy's variable `frames`.
 
 Entries are compared as joined strings, since the API server compiles one long literal much faster
 than many short ones.
@@ -56,11 +60,14 @@ than many short ones.
 def build_same_webhook_structure_cel(webhook_configuration: AdmissionObject) -> list[str]:
     """Return CEL expressions that are all true if `object` has this configuration's structure."""
     hooks: Sequence[Json] = webhook_configuration.body["webhooks"]
-    there = "object.?webhooks.orValue([])"
+    owners = webhook_configuration.body["metadata"]["ownerReferences"]
+    ca_bundle = hooks[0]["clientConfig"]["caBundle"]
     demands = [
-        f"object.metadata.?ownerReferences.orValue([]) == {render_constant(webhook_configuration.body['metadata']['ownerReferences'])}",
-        f'{there}.all(hook, hook.clientConfig.?caBundle.orValue("") == {quote_string(hooks[0]["clientConfig"]["caBundle"])})',
-        f"{there}.size() == {len(hooks)}",
+        cel(t"object.metadata.?ownerReferences.orValue([]) == {owners}"),
+        cel(t"""
+            object.?webhooks.orValue([]).all(hook, hook.clientConfig.?caBundle.orValue("") == {ca_bundle})
+        """),
+        cel(t"object.?webhooks.orValue([]).size() == {len(hooks)}"),
         *map(_build_has_entry_cel, hooks),
     ]
     return (
@@ -72,16 +79,9 @@ def _build_has_entry_cel(webhook_entry: Json) -> str:
     """Of an entry with thousands of kinds, the last rules are left to the operator's own check."""
     structure = " ".join(_list_webhook_structure_values(webhook_entry))
     if len(structure) <= _MAX_EXPRESSION_LENGTH:
-        return f"{quote_string(structure)} in variables.frames"
-    start = quote_string(structure[:_MAX_EXPRESSION_LENGTH])
-    return f"variables.frames.exists(frame, frame.startsWith({start}))"
-
-
-STRUCTURE_VARIABLE: Final = {
-    "name": "frames",
-    "expression": f'object.?webhooks.orValue([]).map(hook, has(hook.rules) ? ({_STRUCTURE_CEL}).join(" ") : "")',
-}
-"""The policy variable that the expressions from `build_same_webhook_structure_cel` need."""
+        return cel(t"{structure} in variables.frames")
+    start = structure[:_MAX_EXPRESSION_LENGTH]
+    return cel(t"variables.frames.exists(frame, frame.startsWith({start}))")
 
 
 def _list_webhook_structure_values(webhook_entry: Json) -> list[str]:
@@ -116,12 +116,12 @@ def build_calls_our_webhook_cel(cluster_config: ClusterConfig) -> str:
     The entries send Secrets, so no mutating policy may redirect them.
     """
     if cluster_config.webhook_url:
-        ours = f'hook.clientConfig.?url.orValue("").startsWith({quote_string(build_client_config(cluster_config, "/")["url"])})'
-    else:
-        ours = join_with_and(
-            *(
-                f'hook.clientConfig.?service.{key}.orValue("") == {quote_string(build_client_config(cluster_config)["service"][key])}'
-                for key in ("namespace", "name")
-            )
-        )
-    return f"object.?webhooks.orValue([]).all(hook, {ours})"
+        url = build_client_config(cluster_config, "/")["url"]
+        return cel(t"""
+            object.?webhooks.orValue([]).all(hook, hook.clientConfig.?url.orValue("").startsWith({url}))
+        """)
+    return cel(t"""
+        object.?webhooks.orValue([]).all(hook,
+          hook.clientConfig.?service.namespace.orValue("") == {cluster_config.namespace}
+          && hook.clientConfig.?service.name.orValue("") == {WEBHOOK_SERVICE})
+    """)

@@ -12,10 +12,8 @@ from countersign.api.protected_kinds import (
     SHARED_INFRASTRUCTURE_KINDS,
 )
 from countersign.api.types import Profile, ProtectedEnvironment
-from countersign.kube.cel import FALSE, join_with_and, join_with_or
+from countersign.kube.cel import FALSE, cel
 from countersign.kube.document import Json
-from countersign.kube.terms import NEW
-from countersign.policies import data_deletion
 from countersign.policies.objects import (
     AGENT_CONDITION_NAME,
     NAMESPACES,
@@ -24,18 +22,16 @@ from countersign.policies.objects import (
     ResourceRule,
     build_named_match_condition,
     build_namespace_name_selector,
-    build_operation_in_cel,
     build_rules_for_kinds,
-    build_subresource_is_cel,
 )
 from countersign.policies.shards import AgentShard
 from countersign.policies.webhooks.destructive_requests import (
+    CAUSES_OUTAGE,
+    SCALES_TO_ZERO,
     find_label_selected_environments,
     list_extra_protected_kinds,
     match_deletions_of_data_owning_objects,
     match_namespace_leaving_environment,
-    match_scale_to_zero,
-    match_update_causing_outage,
     protects_workloads,
 )
 from countersign.policies.webhooks.entry import build_webhook_entry, match_agents
@@ -94,42 +90,20 @@ def _build_agent_deletion_webhook(
         *([ResourceRule("", NAMESPACES, ["UPDATE"])] if can_leave else []),
         ResourceRule("apps", ["statefulsets/scale"], ["UPDATE"]),
     ]
-    is_destructive = join_with_or(
-        join_with_and(build_operation_in_cel("DELETE"), is_protected),
-        _build_scale_down_cel(),
-        match_namespace_leaving_environment(environments),
-    )
+    is_destructive = cel(t"""
+        request.operation == "DELETE" && {is_protected:cel}
+        // Every decrease matches, because a Scale does not show whether the StatefulSet would delete
+        // PVCs. A Scale omits `replicas` if it is zero.
+        || request.?subResource.orValue("") == "scale"
+          && object.?spec.replicas.orValue(0) < oldObject.?spec.replicas.orValue(0)
+        || {match_namespace_leaving_environment(environments):cel}
+    """)
     conditions = [
         build_named_match_condition(AGENT_CONDITION_NAME, agent_shard.match_except_controllers_cel),
         build_named_match_condition(RELEVANT_CHANGE_CONDITION_NAME, is_destructive),
     ]
     entry = build_webhook_entry(cluster_config, name, rules, conditions)
     return entry | {"rules": [*entry["rules"], *custom_rules]}
-
-
-def _build_scale_down_cel() -> str:
-    """CEL: the subresource `scale` gets fewer replicas.
-
-    Every decrease matches, because a Scale does not show whether the StatefulSet would delete PVCs.
-    A Scale omits `replicas` if it is zero.
-    """
-    return join_with_and(
-        build_subresource_is_cel("scale"),
-        "object.?spec.replicas.orValue(0) < oldObject.?spec.replicas.orValue(0)",
-    )
-
-
-def _build_autoscales_statefulset_cel() -> str:
-    # KEDA can also be made to scale a workload through an annotation.
-    is_changed = join_with_or(
-        "oldObject == null",
-        "object.spec != oldObject.spec",
-        "object.metadata.?annotations != oldObject.metadata.?annotations",
-    )
-    # Controllers also accept a kind in lower case (k8s.io/client-go restmapper/discovery.go).
-    return join_with_and(
-        'object.?spec.scaleTargetRef.kind.orValue("").lowerAscii() == "statefulset"', is_changed
-    )
 
 
 def _build_destructive_write_webhook(
@@ -140,12 +114,6 @@ def _build_destructive_write_webhook(
     PVCs may be deleted by a new StatefulSet with such a retention policy, and by an autoscaler
     of any StatefulSet.
     """
-    deletes_pvcs = join_with_or(
-        *(
-            data_deletion.has_non_retain_policy(NEW, f"spec.{data_deletion.RETENTION}.{when}").cel
-            for when in ("whenDeleted", "whenScaled")
-        )
-    )
     rules = [
         ResourceRule("apps", ["statefulsets"], ["CREATE"]),
         *build_rules_for_kinds(AUTOSCALERS, ["CREATE", "UPDATE"]),
@@ -155,11 +123,19 @@ def _build_destructive_write_webhook(
             else []
         ),
     ]
-    is_destructive = join_with_or(
-        join_with_and(build_operation_in_cel("CREATE"), deletes_pvcs),
-        _build_autoscales_statefulset_cel(),
-        match_update_causing_outage() if protect_workloads else FALSE,
-    )
+    causes_outage = CAUSES_OUTAGE if protect_workloads else FALSE
+    is_destructive = cel(t"""
+        request.operation == "CREATE"
+          && (object.?spec.persistentVolumeClaimRetentionPolicy.whenDeleted.orValue("Retain") != "Retain"
+            || object.?spec.persistentVolumeClaimRetentionPolicy.whenScaled.orValue("Retain") != "Retain")
+        // Controllers also accept a kind in lower case (k8s.io/client-go restmapper/discovery.go).
+        || object.?spec.scaleTargetRef.kind.orValue("").lowerAscii() == "statefulset"
+          && (oldObject == null
+            || object.spec != oldObject.spec
+            // KEDA can also be made to scale a workload through an annotation.
+            || object.metadata.?annotations != oldObject.metadata.?annotations)
+        || {causes_outage:cel}
+    """)
     conditions = [
         *match_agents(agent_shards),
         build_named_match_condition("may-stop-or-drop-claims", is_destructive),
@@ -178,7 +154,7 @@ def _build_deployment_scale_webhooks(
     rules = [ResourceRule("apps", ["deployments/scale"], ["UPDATE"])]
     conditions = [
         *match_agents(agent_shards),
-        build_named_match_condition("stops-it", match_scale_to_zero()),
+        build_named_match_condition("stops-it", SCALES_TO_ZERO),
     ]
     return [
         {

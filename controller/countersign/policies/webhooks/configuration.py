@@ -1,7 +1,8 @@
 """The webhook configuration: which requests the API server sends to the webhook.
 
-See invariants 8 and 9. Every entry fails closed, except those for revocations, for removals that
-are only logged, for environments in Audit mode, and for agents that scale Deployments in kube-system.
+Every entry fails closed (invariant "fail closed"), except those for revocations, for removals that
+are only logged, for environments in Audit mode, and for agents that scale Deployments in
+kube-system. Kubernetes' own deletions match none (invariant "built-in controllers").
 
 An entry's rules select the kinds. Its matchConditions, compiled from AgentIdentities and
 ProtectedEnvironments, select the requesters. Nobody else's requests leave the API server.

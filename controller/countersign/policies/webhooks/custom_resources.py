@@ -1,13 +1,12 @@
 """The webhook entries for Countersign's own custom resources."""
 
 from collections.abc import Sequence
-from typing import Final
 
 from countersign.api.names import GROUP, HEARTBEAT
 from countersign.api.types import Mode, ProtectedEnvironment, ProtectFrom
-from countersign.kube.cel import FALSE, TRUE, join_with_and, join_with_or, negate, quote_string
+from countersign.kube.cel import FALSE, TRUE, cel
 from countersign.kube.document import Json
-from countersign.policies.matching import build_is_human_cel
+from countersign.policies.matching import IS_HUMAN
 from countersign.policies.objects import (
     OWN_KINDS,
     RELEVANT_CHANGE_CONDITION_NAME,
@@ -17,13 +16,8 @@ from countersign.policies.objects import (
     ResourceRule,
     build_client_config,
     build_named_match_condition,
-    build_operation_in_cel,
-    build_resource_in_cel,
 )
-from countersign.policies.revocations import (
-    build_is_small_rejection_cel,
-    build_only_removes_keys_cel,
-)
+from countersign.policies.revocations import ONLY_REMOVES_KEYS, build_is_small_rejection_cel
 from countersign.policies.shards import AgentShard
 from countersign.policies.suspension_access import ENDS_SUSPENSION
 from countersign.policies.webhooks.entry import (
@@ -32,8 +26,6 @@ from countersign.policies.webhooks.entry import (
     exclude_builtin_controllers,
 )
 from countersign.policies.webhooks.non_agents import PROTECTED_FROM_PEOPLE
-
-_IS_DRY_RUN: Final = "request.?dryRun.orValue(false)"
 
 
 def build_custom_resource_webhooks(
@@ -62,15 +54,15 @@ def _build_config_resource_webhooks(
     enforced, audited = (
         _build_protected_deletion_cel(environments, mode) for mode in (Mode.ENFORCE, Mode.AUDIT)
     )
-    needs_review = join_with_or(
-        build_operation_in_cel("CREATE"),
-        join_with_and(
-            build_operation_in_cel("UPDATE"),
-            join_with_or(_build_spec_changed_cel(), ENDS_SUSPENSION),
-            negate(build_only_removes_keys_cel()),
-        ),
-        join_with_and(build_operation_in_cel("DELETE"), enforced),
-    )
+    needs_review = cel(t"""
+        request.operation == "CREATE"
+        // An apply that changes nothing must succeed while the webhook is down. Otherwise nobody
+        // could repair the installation.
+        || request.operation == "UPDATE"
+          && (!has(object.spec) || !has(oldObject.spec) || object.spec != oldObject.spec || {ENDS_SUSPENSION:cel})
+          && !{ONLY_REMOVES_KEYS:cel}
+        || request.operation == "DELETE" && {enforced:cel}
+    """)
     conditions = [
         exclude_builtin_controllers(),
         build_named_match_condition(RELEVANT_CHANGE_CONDITION_NAME, needs_review),
@@ -78,7 +70,7 @@ def _build_config_resource_webhooks(
     entries = [build_webhook_entry(cluster_config, "own", [writes, deletions], conditions)]
     if _is_any_audited_for_people(environments):
         audit_only = build_named_match_condition(
-            "held-by-a-trial-alone", join_with_and(audited, negate(enforced))
+            "held-by-a-trial-alone", cel(t"{audited:cel} && !{enforced:cel}")
         )
         conditions = [exclude_builtin_controllers(), audit_only]
         entries.append(
@@ -106,11 +98,13 @@ def _build_removal_webhook(
     matches_own_trial = FALSE
     if _is_any_audited_for_people(environments):
         matches_own_trial = _build_protected_deletion_cel(environments, Mode.AUDIT)
-    is_left_out = join_with_or(_IS_DRY_RUN, matches_own, matches_own_trial)
+    needs_only_record = cel(t"""
+        !request.?dryRun.orValue(false) && !{matches_own:cel} && !{matches_own_trial:cel}
+    """)
     conditions = [
         exclude_builtin_controllers(),
         *exclude_agents(agent_shards),
-        build_named_match_condition("needs-only-a-record", negate(is_left_out)),
+        build_named_match_condition("needs-only-a-record", needs_only_record),
     ]
     rule = ResourceRule(GROUP, OWN_KINDS, ["DELETE"], "Cluster")
     return {
@@ -119,47 +113,31 @@ def _build_removal_webhook(
     }
 
 
-def _build_spec_changed_cel() -> str:
-    """CEL: the update changes the spec.
-
-    An apply that changes nothing must succeed while the webhook is down. Otherwise nobody could
-    repair the installation.
-    """
-    return join_with_or(
-        negate("has(object.spec) && has(oldObject.spec)"), "object.spec != oldObject.spec"
-    )
-
-
 def _build_protected_deletion_cel(environments: Sequence[ProtectedEnvironment], mode: Mode) -> str:
     """CEL: an environment in this mode protects the deleted object from the requester.
 
     With `protectFrom: Agents`, humans may delete ProtectedEnvironments and AgentIdentities. Agents'
     deletions have entries of their own.
     """
-    protect_from = 'oldObject.?spec.protectFrom.orValue("")'
-    protects_itself = join_with_and(
-        f'oldObject.?spec.mode.orValue("{Mode.ENFORCE}") == "{mode}"',
-        join_with_or(
-            f'{protect_from} == "Everyone"',
-            join_with_and(f'{protect_from} == "People"', build_is_human_cel()),
-        ),
-    )
     levels = {environment.protect_from for environment in environments if environment.mode is mode}
     protects_identities = FALSE
     if ProtectFrom.EVERYONE in levels:
         protects_identities = TRUE
     elif ProtectFrom.PEOPLE in levels:
-        protects_identities = build_is_human_cel()
-    return join_with_or(
-        join_with_and(build_resource_in_cel(["protectedenvironments"]), protects_itself),
-        join_with_and(build_resource_in_cel(["agentidentities"]), protects_identities),
-    )
+        protects_identities = IS_HUMAN
+    return cel(t"""
+        request.resource.resource == "protectedenvironments"
+          && oldObject.?spec.mode.orValue({Mode.ENFORCE}) == {mode}
+          && (oldObject.?spec.protectFrom.orValue("") == "Everyone"
+            || oldObject.?spec.protectFrom.orValue("") == "People" && {IS_HUMAN:cel})
+        || request.resource.resource == "agentidentities" && {protects_identities:cel}
+    """)
 
 
 def _build_approval_webhook(cluster_config: ClusterConfig, is_rejection_cel: str) -> Json:
     """Matches anybody's new Approval, except the rejections that the entry `revocations` gets."""
     rule = ResourceRule(GROUP, ["approvals"], ["CREATE"], "Cluster")
-    condition = build_named_match_condition("not-a-revocation", negate(is_rejection_cel))
+    condition = build_named_match_condition("not-a-revocation", cel(t"!{is_rejection_cel:cel}"))
     return build_webhook_entry(cluster_config, "approvals", [rule], [condition])
 
 
@@ -169,7 +147,7 @@ def _build_revocation_webhook(cluster_config: ClusterConfig, is_rejection_cel: s
         ResourceRule(GROUP, ["approvals"], ["CREATE"], "Cluster"),
         ResourceRule(GROUP, ["reviewers"], ["UPDATE"], "Cluster"),
     ]
-    is_revocation = join_with_or(is_rejection_cel, build_only_removes_keys_cel())
+    is_revocation = cel(t"{is_rejection_cel:cel} || {ONLY_REMOVES_KEYS:cel}")
     conditions = [
         exclude_builtin_controllers(),
         build_named_match_condition("a-revocation", is_revocation),
@@ -187,10 +165,9 @@ def _build_heartbeat_webhook(cluster_config: ClusterConfig) -> Json:
 
     operator/webhook_probe.py sends them.
     """
-    is_heartbeat = join_with_and(
-        _IS_DRY_RUN,
-        f"request.userInfo.username == {quote_string(cluster_config.operator_username)}",
-    )
+    is_heartbeat = cel(t"""
+        request.?dryRun.orValue(false) && request.userInfo.username == {cluster_config.operator_username}
+    """)
     entry = build_webhook_entry(
         cluster_config,
         HEARTBEAT,

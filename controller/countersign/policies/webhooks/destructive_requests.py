@@ -7,22 +7,11 @@ from collections.abc import Sequence
 from typing import Final
 
 from countersign.api.names import GROUP
-from countersign.api.protected_kinds import SERVICES, STATEFUL_SETS
+from countersign.api.protected_kinds import STATEFUL_SETS
 from countersign.api.types import GroupResource, Protect, ProtectedEnvironment
-from countersign.kube.cel import (
-    join_with_and,
-    join_with_or,
-    negate,
-    quote_string,
-    quote_string_list,
-)
+from countersign.kube.cel import cel, join_with_and, join_with_or, negate
 from countersign.policies.matching import build_environment_covers_namespace_cel
-from countersign.policies.objects import (
-    ClusterConfig,
-    build_operation_in_cel,
-    build_resource_in_cel,
-    build_subresource_is_cel,
-)
+from countersign.policies.objects import ClusterConfig
 
 MAX_EXPRESSION_LENGTH: Final = 16_000
 """Characters in one expression that is compiled from environments.
@@ -32,6 +21,32 @@ condition, never a narrower one, and the webhook evaluates each environment itse
 """
 
 _NAME_LABEL: Final = "kubernetes.io/metadata.name"
+
+SCALES_TO_ZERO: Final = cel(t"""
+    request.operation == "UPDATE"
+    && request.resource.group == "apps"
+    // Without `spec.replicas`, an object has one replica, and the subresource `scale` has none.
+    && object.?spec.replicas.orValue(request.?subResource.orValue("") == "scale" ? 0 : 1) == 0
+    && oldObject.?spec.replicas.orValue(request.?subResource.orValue("") == "scale" ? 0 : 1) > 0
+""")
+CAUSES_OUTAGE: Final = cel(t"""
+    {SCALES_TO_ZERO:cel}
+    // A load balancer releases its address, which the cloud provider then gives to somebody else.
+    || request.operation == "UPDATE"
+      && request.resource.group == "" && request.resource.resource == "services"
+      && request.?subResource.orValue("") == ""
+      && oldObject.?spec.type.orValue("") == "LoadBalancer"
+      && oldObject.?status.loadBalancer.ingress.orValue([]).size() > 0
+      && object.?spec.type.orValue("") != "LoadBalancer"
+""")
+_CHANGES_LABEL: Final = cel(t"""
+    // Countersign's own labels do not count, since every write by an agent sets one of them.
+    object.metadata.?labels.orValue({{}}).exists(key, !key.startsWith({GROUP + "/"})
+      && (!(key in oldObject.metadata.?labels.orValue({{}}))
+        || oldObject.metadata.?labels.orValue({{}})[key] != object.metadata.?labels.orValue({{}})[key]))
+    || oldObject.metadata.?labels.orValue({{}}).exists(key, !key.startsWith({GROUP + "/"})
+      && !(key in object.metadata.?labels.orValue({{}})))
+""")
 
 
 def list_extra_protected_kinds(environments: Sequence[ProtectedEnvironment]) -> list[GroupResource]:
@@ -59,69 +74,19 @@ def match_deletions_of_data_owning_objects(
     )
     is_of_these_kinds = join_with_or(
         *(
-            join_with_and(
-                f"request.resource.group == {quote_string(kind.group)}",
-                build_resource_in_cel([kind.resource]),
-            )
+            cel(t"""
+                request.resource.group == {kind.group} && request.resource.resource == {kind.resource}
+            """)
             for kind in kinds
         )
     )
-    owns_data = join_with_or(
-        'oldObject.?spec.persistentVolumeClaimRetentionPolicy.whenDeleted.orValue("") == "Delete"',
-        f'oldObject.metadata.?uid.orValue("") in {quote_string_list(sorted(uid for _, uid in cluster_config.observed.objects))}',
-    )
-    return kinds, join_with_or(
-        negate(is_of_these_kinds),
-        join_with_and(
-            negate('request.?options.propagationPolicy.orValue("") == "Orphan"'), owns_data
-        ),
-    )
-
-
-def match_scale_to_zero() -> str:
-    """CEL: the update removes the last replica.
-
-    Without `spec.replicas`, an object has one replica, and the subresource `scale` has none.
-    """
-    default = f"({build_subresource_is_cel('scale')} ? 0 : 1)"
-    after, before = (
-        f"{tree}.?spec.replicas.orValue({default})" for tree in ("object", "oldObject")
-    )
-    return join_with_and(
-        build_operation_in_cel("UPDATE"),
-        'request.resource.group == "apps"',
-        f"{after} == 0",
-        f"{before} > 0",
-    )
-
-
-def match_update_causing_outage() -> str:
-    """CEL: the update scales a workload to zero, or releases the address of a load balancer.
-
-    The cloud provider then gives that address to somebody else.
-    """
-    is_service = join_with_and(
-        'request.resource.group == ""',
-        build_resource_in_cel([SERVICES.resource]),
-        build_subresource_is_cel(),
-    )
-    has_address = join_with_and(
-        _match_load_balancer("oldObject"),
-        "oldObject.?status.loadBalancer.ingress.orValue([]).size() > 0",
-    )
-    return join_with_or(
-        match_scale_to_zero(),
-        join_with_and(
-            build_operation_in_cel("UPDATE"),
-            is_service,
-            has_address,
-            negate(_match_load_balancer("object")),
-        ),
-    )
-
-
-def _match_load_balancer(object_variable: str) -> str:
-    return f'{object_variable}.?spec.type.orValue("") == "LoadBalancer"'
+    uids = sorted(uid for _, uid in cluster_config.observed.objects)
+    return kinds, cel(t"""
+        !{is_of_these_kinds:cel}
+        || request.?options.propagationPolicy.orValue("") != "Orphan"
+          && (oldObject.?spec.persistentVolumeClaimRetentionPolicy.whenDeleted.orValue("") == "Delete"
+            || oldObject.metadata.?uid.orValue("") in {uids})
+    """)
 
 
 def find_label_selected_environments(
@@ -156,20 +121,5 @@ def match_namespace_leaving_environment(environments: Sequence[ProtectedEnvironm
             for environment in find_label_selected_environments(environments)
         )
     )
-    return join_with_and(
-        build_operation_in_cel("UPDATE"),
-        exact if len(exact) <= MAX_EXPRESSION_LENGTH else _match_label_change(),
-    )
-
-
-def _match_label_change() -> str:
-    """CEL: a label is added, changed or removed.
-
-    Countersign's own labels do not count, since every write by an agent sets one of them.
-    """
-    old, new = (f"{tree}.metadata.?labels.orValue({{}})" for tree in ("oldObject", "object"))
-    foreign = f"!key.startsWith({quote_string(GROUP + '/')})"
-    return join_with_or(
-        f"{new}.exists(key, {join_with_and(foreign, f'!(key in {old}) || {old}[key] != {new}[key]')})",
-        f"{old}.exists(key, {join_with_and(foreign, f'!(key in {new})')})",
-    )
+    leaves = exact if len(exact) <= MAX_EXPRESSION_LENGTH else _CHANGES_LABEL
+    return cel(t'request.operation == "UPDATE" && {leaves:cel}')

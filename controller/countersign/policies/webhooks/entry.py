@@ -3,9 +3,9 @@
 from collections.abc import Sequence
 
 from countersign.api.names import GROUP, LABEL_PROTECTED
-from countersign.kube.cel import negate
+from countersign.kube.cel import cel, negate
 from countersign.kube.document import Json
-from countersign.policies.matching import build_is_builtin_controller_cel
+from countersign.policies.matching import IS_BUILTIN_CONTROLLER
 from countersign.policies.objects import (
     ClusterConfig,
     ResourceRule,
@@ -57,7 +57,7 @@ def build_webhook_entry(
 
 def exclude_builtin_controllers() -> Json:
     return build_named_match_condition(
-        "not-a-built-in-controller", negate(build_is_builtin_controller_cel())
+        "not-a-built-in-controller", cel(t"!{IS_BUILTIN_CONTROLLER:cel}")
     )
 
 

@@ -9,17 +9,9 @@ from countersign.api.names import GROUP
 from countersign.api.protected_kinds import KINDS
 from countersign.api.types import GroupResource, Mode
 from countersign.decision.snapshot import EnvironmentIndex, Snapshot
-from countersign.kube.cel import FALSE, TRUE
+from countersign.kube.cel import FALSE, TRUE, cel
 from countersign.kube.document import Json
-from countersign.kube.terms import (
-    ALWAYS,
-    NAMESPACE,
-    NEW,
-    OLD,
-    RESOURCE,
-    CelTerm,
-    make_variable_term,
-)
+from countersign.kube.terms import ALWAYS, NEW, OLD, RESOURCE, CelTerm, make_variable_term
 from countersign.policies.data_deletion import GAINS_OWNER_BY_AGENT
 from countersign.policies.objects import ClusterConfig, ResourceRule
 from countersign.policies.webhooks.destructive_requests import MAX_EXPRESSION_LENGTH
@@ -53,8 +45,8 @@ def match_deletion(
 ) -> str:
     """CEL: a finalizer protects the object, or it is of these kinds and meets the condition."""
     is_protected = match_protected_object(OLD, exempt)
-    is_listed = _widen_if_too_long(_is_of_kinds(kinds))
-    return f"({is_listed} && ({condition}) || {is_protected.cel})"
+    is_listed = _widen_if_too_long(_is_of_kinds(kinds).cel)
+    return cel(t"{is_listed:cel} && {condition:cel} || {is_protected.cel:cel}")
 
 
 def match_evading_update(exempt: Collection[str]) -> CelTerm:
@@ -82,8 +74,9 @@ def match_enforced_namespace(snapshot: Snapshot) -> str:
         covered.add("")
     for environment in enforcing:
         if environment.selector.is_empty:  # A new namespace then needs no update.
-            return _widen_if_too_long(~NAMESPACE.is_in({"", *environment.exclude} - covered))
-    return _widen_if_too_long(NAMESPACE.is_in(covered))
+            uncovered = sorted({"", *environment.exclude} - covered)
+            return _widen_if_too_long(cel(t'!(request.?namespace.orValue("") in {uncovered})'))
+    return _widen_if_too_long(cel(t'request.?namespace.orValue("") in {sorted(covered)}'))
 
 
 def _has_finalizer(
@@ -106,5 +99,5 @@ def _is_of_kinds(kinds: Collection[GroupResource]) -> CelTerm:
     return (_GROUP + "/" + RESOURCE).is_in({f"{kind.group}/{kind.resource}" for kind in kinds})
 
 
-def _widen_if_too_long(term: CelTerm) -> str:
-    return term.cel if len(term.cel) <= MAX_EXPRESSION_LENGTH else TRUE
+def _widen_if_too_long(condition: str) -> str:
+    return condition if len(condition) <= MAX_EXPRESSION_LENGTH else TRUE

@@ -9,13 +9,13 @@ from typing import Final
 from countersign.api import protection_levels
 from countersign.api.protected_kinds import DATA_KINDS, KINDS, RUNNING_KINDS, SCALABLE_KINDS
 from countersign.api.types import GroupResource, Mode, ProtectedEnvironment, ProtectFrom
-from countersign.kube.cel import FALSE, TRUE, join_with_and, join_with_or, negate
+from countersign.kube.cel import FALSE, TRUE, cel, join_with_or
 from countersign.kube.document import Json
-from countersign.policies import data_deletion
+from countersign.policies.data_deletion import GAINS_OWNER, LOSES_CLAIM, LOSES_DISK
 from countersign.policies.matching import (
+    IS_HUMAN,
+    IS_MACHINE,
     build_environment_covers_namespace_cel,
-    build_is_human_cel,
-    build_is_machine_cel,
 )
 from countersign.policies.objects import (
     NAMESPACES,
@@ -24,18 +24,15 @@ from countersign.policies.objects import (
     ClusterConfig,
     ResourceRule,
     build_named_match_condition,
-    build_operation_in_cel,
-    build_resource_in_cel,
     build_rules_for_kinds,
-    build_subresource_is_cel,
 )
 from countersign.policies.shards import AgentShard
 from countersign.policies.webhooks.destructive_requests import (
+    CAUSES_OUTAGE,
     MAX_EXPRESSION_LENGTH,
     list_extra_protected_kinds,
     match_deletions_of_data_owning_objects,
     match_namespace_leaving_environment,
-    match_update_causing_outage,
     protects_workloads,
 )
 from countersign.policies.webhooks.entry import build_webhook_entry, exclude_agents
@@ -48,6 +45,15 @@ _CLUSTER_KINDS: Final = [kind for kind in DATA_KINDS if not KINDS[kind].namespac
 _SCALE_RULE: Final = ResourceRule(
     "apps", [f"{kind.resource}/scale" for kind in SCALABLE_KINDS], ["UPDATE"], "Namespaced"
 )
+_DELETES_OR_CAUSES_DELETION: Final = cel(t"""
+    request.operation == "DELETE"
+    // After these updates, a controller deletes the object or its contents.
+    || request.operation == "UPDATE"
+      && ({GAINS_OWNER.cel:cel}
+        || request.resource.group == "" && request.resource.resource == "persistentvolumes"
+          && ({LOSES_DISK.cel:cel} || {LOSES_CLAIM.cel:cel})
+        || request.?subResource.orValue("") == "finalize")
+""")
 
 
 def build_webhooks_for_non_agents(
@@ -63,8 +69,8 @@ def build_webhooks_for_non_agents(
     """
     entries: list[Json] = []
     for name, is_requester, protect_from in (
-        ("people", build_is_human_cel(), PROTECTED_FROM_PEOPLE),
-        ("everyone", build_is_machine_cel(), (ProtectFrom.EVERYONE,)),
+        ("people", IS_HUMAN, PROTECTED_FROM_PEOPLE),
+        ("everyone", IS_MACHINE, (ProtectFrom.EVERYONE,)),
     ):
         requesters = [
             build_named_match_condition("a-requester-held-back", is_requester),
@@ -136,9 +142,7 @@ def _build_cluster_and_namespaced_webhooks(
     for_humans = name.startswith("people")
     fail_open = environments[0].mode is Mode.AUDIT
     operations = ["DELETE", "UPDATE"] if for_humans else ["DELETE"]
-    deletes = build_operation_in_cel("DELETE")
-    if for_humans:
-        deletes = join_with_or(deletes, _match_update_that_causes_deletion())
+    deletes = _DELETES_OR_CAUSES_DELETION if for_humans else 'request.operation == "DELETE"'
     observed = cluster_config.observed.kinds
     if not for_humans:
         observed -= cluster_config.observed.kinds_without_data
@@ -160,16 +164,14 @@ def _build_cluster_and_namespaced_webhooks(
     ]
     is_protected = _match_namespace_deleted_or_unprotected(environments, deletes)
     if already_matched_environments:
-        is_protected = join_with_and(
-            is_protected,
-            negate(_match_namespace_deleted_or_unprotected(already_matched_environments, deletes)),
-        )
-    is_other_kind = negate(
-        join_with_and('request.resource.group == ""', build_resource_in_cel(["namespaces"]))
-    )
+        is_matched = _match_namespace_deleted_or_unprotected(already_matched_environments, deletes)
+        is_protected = cel(t"{is_protected:cel} && !{is_matched:cel}")
     cluster_condition = build_named_match_condition(
         PROTECTED_NAMESPACE_CONDITION_NAME,
-        join_with_or(join_with_and(deletes, is_other_kind), is_protected),
+        cel(t"""
+            {deletes:cel} && !(request.resource.group == "" && request.resource.resource == "namespaces")
+            || {is_protected:cel}
+        """),
     )
 
     workloads = RUNNING_KINDS if for_humans and protects_workloads(environments) else ()
@@ -183,11 +185,10 @@ def _build_cluster_and_namespaced_webhooks(
         ),
         *([_SCALE_RULE] if workloads else []),
     ]
+    causes_outage = CAUSES_OUTAGE if workloads else FALSE
     namespaced_condition = build_named_match_condition(
         RELEVANT_CHANGE_CONDITION_NAME,
-        join_with_or(
-            join_with_and(owns_data, deletes), match_update_causing_outage() if workloads else FALSE
-        ),
+        cel(t"{owns_data:cel} && {deletes:cel} || {causes_outage:cel}"),
     )
     return [
         build_webhook_entry(
@@ -236,21 +237,6 @@ def _add_status_subresources(kinds: Sequence[GroupResource]) -> list[GroupResour
     return [*kinds, *(GroupResource(kind.group, f"{kind.resource}/status") for kind in kinds)]
 
 
-def _match_update_that_causes_deletion() -> str:
-    """CEL: after this update, a controller deletes the object or its contents."""
-    releases_volume = join_with_and(
-        'request.resource.group == ""',
-        build_resource_in_cel(["persistentvolumes"]),
-        (data_deletion.LOSES_DISK | data_deletion.LOSES_CLAIM).cel,
-    )
-    return join_with_and(
-        build_operation_in_cel("UPDATE"),
-        join_with_or(
-            data_deletion.GAINS_OWNER.cel, releases_volume, build_subresource_is_cel("finalize")
-        ),
-    )
-
-
 def _match_namespace_deleted_or_unprotected(
     environments: Sequence[ProtectedEnvironment], is_deletion_cel: str
 ) -> str:
@@ -264,7 +250,6 @@ def _match_namespace_deleted_or_unprotected(
             for environment in environments
         )
     )
-    return join_with_or(
-        join_with_and(is_deletion_cel, exact if len(exact) <= MAX_EXPRESSION_LENGTH else TRUE),
-        match_namespace_leaving_environment(environments),
-    )
+    is_covered = exact if len(exact) <= MAX_EXPRESSION_LENGTH else TRUE
+    leaves = match_namespace_leaving_environment(environments)
+    return cel(t"{is_deletion_cel:cel} && {is_covered:cel} || {leaves:cel}")

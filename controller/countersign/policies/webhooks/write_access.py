@@ -12,7 +12,7 @@ from countersign.api.names import OUTAGE_HINT_PATH, WRITE_ACCESS_PATH
 from countersign.api.types import ProtectedEnvironment
 from countersign.decision.write_access import EXEMPT_KINDS, TOKEN_SUBRESOURCE
 from countersign.decision.write_access_selectors import list_enforced_selectors
-from countersign.kube.cel import join_with_and, join_with_or, negate, quote_string_list
+from countersign.kube.cel import cel
 from countersign.kube.document import Json
 from countersign.policies.objects import (
     NAMESPACES,
@@ -21,7 +21,6 @@ from countersign.policies.objects import (
     build_client_config,
     build_named_match_condition,
     build_namespace_selector,
-    build_subresource_is_cel,
 )
 from countersign.policies.shards import AgentShard
 from countersign.policies.webhooks.entry import build_webhook_entry
@@ -30,11 +29,7 @@ _RULES: Final = (
     ResourceRule("*", ["*/*"], ["*"], "Namespaced"),
     ResourceRule("", NAMESPACES, ["UPDATE", "DELETE"], "Cluster"),
 )
-_EXEMPT: Final = quote_string_list(f"{kind.group}/{kind.resource}" for kind in EXEMPT_KINDS)
-_IS_WRITE: Final = join_with_and(
-    join_with_or("!request.?dryRun.orValue(false)", build_subresource_is_cel(TOKEN_SUBRESOURCE)),
-    negate(f'request.resource.group + "/" + request.resource.resource in {_EXEMPT}'),
-)
+_EXEMPT: Final = [f"{kind.group}/{kind.resource}" for kind in EXEMPT_KINDS]
 
 
 def build_write_access_webhooks(
@@ -46,9 +41,12 @@ def build_write_access_webhooks(
     for number, requirements in enumerate(list_enforced_selectors(environments)):
         selector = build_namespace_selector(sorted(requirements, key=astuple))
         for index, shard in enumerate(agent_shards):
-            condition = build_named_match_condition(
-                "an-agent-writes", join_with_and(shard.match_except_controllers_cel, _IS_WRITE)
-            )
+            writes = cel(t"""
+                {shard.match_except_controllers_cel:cel}
+                && (!request.?dryRun.orValue(false) || request.?subResource.orValue("") == {TOKEN_SUBRESOURCE})
+                && !(request.resource.group + "/" + request.resource.resource in {_EXEMPT})
+            """)
+            condition = build_named_match_condition("an-agent-writes", writes)
             name = f"agents-access-{number}-{index}"
             entry = build_webhook_entry(cluster_config, name, _RULES, [condition])
             yield entry | {"clientConfig": client, "namespaceSelector": selector}

@@ -18,9 +18,7 @@ from countersign.api.types import Mode, ProtectedEnvironment
 from countersign.decision.snapshot import EnvironmentIndex, Snapshot
 from countersign.features.undo.history.always_scope import NamespaceSet
 from countersign.features.undo.history.webhook_configuration import (
-    IS_DRY_RUN,
-    IS_RECREATED,
-    IS_TERMINATING,
+    IS_TRANSIENT,
     NAMESPACE_NAME_LABEL,
     WRITES,
     build_history_webhook,
@@ -29,46 +27,28 @@ from countersign.features.undo.history.webhook_configuration import (
     build_write_rules,
     make_wait_for_copy,
 )
-from countersign.kube.cel import (
-    TRUE,
-    join_with_and,
-    join_with_or,
-    negate,
-    quote_string_list,
-)
+from countersign.kube.cel import TRUE, cel, negate
 from countersign.kube.document import Json
 from countersign.policies.data_deletion import GAINS_OWNER_BY_AGENT
-from countersign.policies.objects import (
-    ClusterConfig,
-    build_operation_in_cel,
-)
+from countersign.policies.objects import ClusterConfig
 from countersign.policies.shards import AgentShard
-from countersign.policies.webhooks.destructive_requests import (
-    MAX_EXPRESSION_LENGTH,
-)
+from countersign.policies.webhooks.destructive_requests import MAX_EXPRESSION_LENGTH
 
-_HOOK_EVENTS: Final = (
-    f'(oldObject != null ? oldObject : object).?metadata.annotations["{HOOK_ANNOTATION}"]'
-    '.orValue("").lowerAscii()'
-)
-_IS_PART_OF_UNINSTALLATION: Final = " ".join(
-    f"""
-request.operation == "UPDATE"
-  ? object.metadata.name.startsWith("sh.helm.release.v1.")
-    && object.metadata.?labels.status.orValue("") == "uninstalling"
-: request.operation == "DELETE"
-  ? oldObject.metadata.?annotations["{RELEASE_NAME_ANNOTATION}"].hasValue()
-    || {_HOOK_EVENTS}.contains("pre-delete")
-: {_HOOK_EVENTS}.contains("pre-delete")
-  && !(request.resource.resource in {quote_string_list(PASSIVE_HOOK_KINDS)}
-    && {_HOOK_EVENTS}.matches("install|upgrade|rollback|test"))
-""".split()
-)
+_HOOK_EVENTS: Final = cel(t"""
+    (oldObject != null ? oldObject : object).?metadata.annotations[{HOOK_ANNOTATION}].orValue("").lowerAscii()
+""")
+_IS_PART_OF_UNINSTALLATION: Final = cel(t"""
+    request.operation == "UPDATE"
+      ? object.metadata.name.startsWith("sh.helm.release.v1.")
+        && object.metadata.?labels.status.orValue("") == "uninstalling"
+    : request.operation == "DELETE"
+      ? oldObject.metadata.?annotations[{RELEASE_NAME_ANNOTATION}].hasValue()
+        || {_HOOK_EVENTS:cel}.contains("pre-delete")
+    : {_HOOK_EVENTS:cel}.contains("pre-delete")
+      && !(request.resource.resource in {PASSIVE_HOOK_KINDS}
+        && {_HOOK_EVENTS:cel}.matches("install|upgrade|rollback|test"))
+""")
 """Helm's record, a release's object, or a pre-delete hook but for `helm.recreates_hook_in_use`."""
-_HOME_OF_RELEASE: Final = (
-    f'(oldObject != null ? oldObject : object).?metadata.annotations["{RELEASE_NAMESPACE_ANNOTATION}"]'
-    '.orValue(request.?namespace.orValue(""))'
-)
 
 
 def build_outage_webhooks(
@@ -118,15 +98,16 @@ def build_outage_webhooks(
     copies_cluster_objects = snapshot.default_environment in copying
     # Gardener does not hibernate a cluster in which creations or updates fail closed.
     operations = ["DELETE"] if cluster_config.may_hibernate else [*WRITES, "DELETE"]
-    is_transient = join_with_and("oldObject != null", join_with_or(IS_TERMINATING, IS_RECREATED))
-    is_lasting = negate(join_with_or(IS_DRY_RUN, is_transient))
+    is_lasting = cel(t"""
+        !request.?dryRun.orValue(false) && !(oldObject != null && {IS_TRANSIENT:cel})
+    """)
     return [
         *build(
             "outage",
             _build_outage_rules(groups, operations, with_cluster_scope=copies_cluster_objects),
             copied,
             is_lasting,
-            join_with_or(_build_needs_copy_cel(cluster_config), f"({_IS_PART_OF_UNINSTALLATION})"),
+            cel(t"{_build_needs_copy_cel(cluster_config):cel} || {_IS_PART_OF_UNINSTALLATION:cel}"),
         ),
         *build(
             "releases",
@@ -140,17 +121,22 @@ def build_outage_webhooks(
 
 
 def _build_needs_copy_cel(cluster_config: ClusterConfig) -> str:
-    gains_owner = join_with_and(build_operation_in_cel("UPDATE"), GAINS_OWNER_BY_AGENT.cel)
-    destroys = join_with_or(build_operation_in_cel("DELETE"), gains_owner)
+    destroys = cel(t"""
+        request.operation == "DELETE" || request.operation == "UPDATE" && {GAINS_OWNER_BY_AGENT.cel:cel}
+    """)
     if not cluster_config.history_omits_secrets:
         return destroys
-    is_other_kind = 'request.resource.group != "" || request.resource.resource != "secrets"'
-    return join_with_and(destroys, is_other_kind)
+    return cel(t"""
+        {destroys:cel} && (request.resource.group != "" || request.resource.resource != "secrets")
+    """)
 
 
 def _build_is_home_in_cel(namespaces: NamespaceSet) -> str:
     """CEL: the object's release is in one of the namespaces, or they are too many to list."""
-    is_listed = f"{_HOME_OF_RELEASE} in {quote_string_list(sorted(namespaces.names))}"
+    is_listed = cel(t"""
+        (oldObject != null ? oldObject : object).?metadata.annotations[{RELEASE_NAMESPACE_ANNOTATION}].orValue(request.?namespace.orValue(""))
+          in {sorted(namespaces.names)}
+    """)
     if len(is_listed) > MAX_EXPRESSION_LENGTH:
         return TRUE
     return negate(is_listed) if namespaces.is_inverted else is_listed

@@ -4,7 +4,7 @@ It selects the changes that the API server sends to the history (docs/operations
 
 Ordinary work is allowed while the webhook is down, except what outage_webhooks.py denies to
 agents. Objects that are deleted under an approval wait for the webhook, which is the exception to
-invariant 9 of docs/architecture.md. The webhook entry for discarding retained data also
+the invariant "built-in controllers". The webhook entry for discarding retained data also
 fails closed.
 
 The error of a failed call shows its path, so no entry with a secret path fails closed. A second
@@ -39,28 +39,17 @@ from countersign.api.types import Mode, ProtectedEnvironment, ProtectFrom
 from countersign.features.undo.history.always_scope import NamespaceSet
 from countersign.features.undo.history.entry import HEADER_KEY
 from countersign.features.undo.history.kinds import COPIED_IN_KUBE_SYSTEM, is_custom_resource_group
-from countersign.kube.cel import (
-    TRUE,
-    join_with_and,
-    join_with_or,
-    negate,
-    quote_string,
-    quote_string_list,
-)
+from countersign.kube.cel import TRUE, cel, join_with_and, join_with_or, negate
 from countersign.kube.document import Json
 from countersign.kube.owner import build_owner_reference
-from countersign.policies.matching import (
-    build_is_human_cel,
-    build_is_machine_cel,
-    build_username_in_cel,
-)
+from countersign.policies.matching import IS_HUMAN, IS_MACHINE
+from countersign.policies.metadata import KIND
 from countersign.policies.objects import (
     GARBAGE_COLLECTORS,
     ClusterConfig,
     ResourceRule,
     build_client_config,
     build_named_match_condition,
-    build_operation_in_cel,
     build_validating_webhook_configuration,
 )
 from countersign.policies.shards import AgentShard
@@ -101,34 +90,23 @@ _COPIED_CLUSTER_KINDS: Final = {
     "storage.k8s.io": ("csidrivers", "storageclasses", "volumeattributesclasses"),
 }
 """The built-in cluster-scoped kinds that `recordDeletions: Always` copies, besides CRDs."""
-_DEPLOYER_KEYS: Final = (
-    ("annotations", RELEASE_NAME_ANNOTATION),
-    ("annotations", ARGO_CD_TRACKING_ID),
-    ("labels", "app.kubernetes.io/instance"),  # Argo CD's default before version 3
-    ("labels", "argocd.argoproj.io/instance"),
-    ("labels", "helm.toolkit.fluxcd.io/name"),
-    ("labels", "kustomize.toolkit.fluxcd.io/name"),
-)
-"""The labels and annotations by which Helm, Argo CD and Flux track their objects."""
-IS_DRY_RUN: Final = "request.?dryRun.orValue(false)"
-IS_TERMINATING: Final = "has(oldObject.metadata.deletionTimestamp)"
-IS_RECREATED: Final = join_with_and(
-    'request.resource.resource + (request.resource.group == "" ? "" : "." + request.resource.group) '
-    f"in {quote_string_list(RECREATED_BY_CONTROLLERS)}",
-    "oldObject.metadata.?ownerReferences.orValue([])"
-    ".exists(owner, owner.?controller.orValue(false))",
-)
+IS_TRANSIENT: Final = cel(t"""
+    has(oldObject.metadata.deletionTimestamp)
+    || {KIND:cel} in {RECREATED_BY_CONTROLLERS}
+      && oldObject.metadata.?ownerReferences.orValue([]).exists(owner, owner.?controller.orValue(false))
+""")
+"""CEL: the object is being deleted already, or its controller would recreate it."""
 # /validate gets each deletion of a namespace by an agent, and records those that it allows. So a
 # repeated denied deletion costs only one call, unless the namespace is part of a Helm release.
-_IS_NAMESPACE_WITHOUT_RELEASE: Final = join_with_and(
-    'request.resource.group == "" && request.resource.resource == "namespaces"',
-    f"!oldObject.metadata.?annotations[{quote_string(RELEASE_NAME_ANNOTATION)}].hasValue()",
-)
+_IS_NOT_RECORDED_BY_VALIDATE: Final = cel(t"""
+    !(request.resource.group == "" && request.resource.resource == "namespaces")
+    || oldObject.metadata.?annotations[{RELEASE_NAME_ANNOTATION}].hasValue()
+""")
 WRITES: Final = ("CREATE", "UPDATE")
 # Seconds.
 _DELETION_TIMEOUT: Final = 5
 BURST_TIMEOUT: Final = 10
-NO_DRY_RUN: Final = build_named_match_condition("no-dry-run", f"!{IS_DRY_RUN}")
+NO_DRY_RUN: Final = build_named_match_condition("no-dry-run", "!request.?dryRun.orValue(false)")
 
 
 @dataclass(frozen=True, slots=True)
@@ -192,7 +170,7 @@ def build_agent_webhooks(
                 f"agents-{index}",
                 build_webhook_rules(RECORDED_CORE_RESOURCES, groups, ["DELETE"]),
                 shard.match_except_controllers_cel,
-                negate(_IS_NAMESPACE_WITHOUT_RELEASE),
+                _IS_NOT_RECORDED_BY_VALIDATE,
             )
         )
         entries.append(
@@ -243,7 +221,7 @@ def build_history_webhooks(
                     *build_webhook_rules(RECORDED_CORE_RESOURCES, groups, [*WRITES, "DELETE"]),
                     *scales,
                 ],
-                build_is_human_cel(),
+                IS_HUMAN,
                 *no_agent,
                 namespaceSelector=protected_selector,
             )
@@ -281,8 +259,8 @@ def build_relabel_webhooks(
     """
     conditions = []
     for is_requester, protect_from in (
-        (build_is_human_cel(), PROTECTED_FROM_PEOPLE),
-        (build_is_machine_cel(), (ProtectFrom.EVERYONE,)),
+        (IS_HUMAN, PROTECTED_FROM_PEOPLE),
+        (IS_MACHINE, (ProtectFrom.EVERYONE,)),
     ):
         enforcing = [
             environment
@@ -341,15 +319,12 @@ def _build_approved_deletion_webhooks(
     scope = "*" if "" in approved_deletions.owner_namespaces else "Namespaced"
     deleted = build_webhook_rules(RECORDED_CORE_RESOURCES, api_groups, ["DELETE"], scope)
     namespaces = sorted(approved_deletions.namespaces - ours)
-    uids = quote_string_list(sorted(approved_deletions.owners))
-    owners = "oldObject.metadata.?ownerReferences.orValue([])"
-    # Matches every object except the pods and ReplicaSets that a controller would recreate.
-    lasting = negate(
-        join_with_and(
-            'request.resource.resource in ["pods", "replicasets"]',
-            f"{owners}.exists(owner, owner.?controller.orValue(false))",
-        )
-    )
+    uids = sorted(approved_deletions.owners)
+    lasting = cel(t"""
+        // Every object except the pods and ReplicaSets that a controller would recreate.
+        !(request.resource.resource in ["pods", "replicasets"]
+          && oldObject.metadata.?ownerReferences.orValue([]).exists(owner, owner.?controller.orValue(false)))
+    """)
     if namespaces:
         inside = build_webhook_rules(RECORDED_CORE_RESOURCES, api_groups, ["DELETE"], "Namespaced")
         entries.append(
@@ -367,7 +342,10 @@ def _build_approved_deletion_webhooks(
             if "" in around
             else build_label_selector(NAMESPACE_NAME_LABEL, around)
         )
-        owned = f"oldObject.metadata.uid in {uids} || {owners}.exists(owner, owner.uid in {uids})"
+        owned = cel(t"""
+            oldObject.metadata.uid in {uids}
+            || oldObject.metadata.?ownerReferences.orValue([]).exists(owner, owner.uid in {uids})
+        """)
         if len(owned) > MAX_EXPRESSION_LENGTH:
             owned = TRUE
         entries.append(
@@ -375,7 +353,7 @@ def _build_approved_deletion_webhooks(
                 cluster_config,
                 f"dependents{suffix}",
                 deleted,
-                build_username_in_cel(GARBAGE_COLLECTORS),
+                cel(t'request.userInfo.?username.orValue("") in {GARBAGE_COLLECTORS}'),
                 owned,
                 lasting,
                 namespaceSelector=where,
@@ -404,7 +382,7 @@ def build_always_webhook(
         cluster_config,
         "always",
         [*rules, ResourceRule("", ["namespaces"], ["DELETE"]).render()],
-        negate(join_with_or(IS_TERMINATING, IS_RECREATED)),
+        cel(t"!{IS_TRANSIENT:cel}"),
         namespaceSelector=build_label_selector(NAMESPACE_NAME_LABEL, namespaces.names, operator),
         clientConfig=build_client_config(cluster_config, path),
         timeoutSeconds=1,
@@ -451,26 +429,27 @@ def build_always_cluster_webhooks(
         rules.append(
             {**ResourceRule("", ["*"], ["DELETE"], "Cluster").render(), "apiGroups": custom}
         )
-    # Network plugins and autoscalers delete their own custom resources all day.
-    is_wanted = join_with_or(
-        f"request.resource.group in {quote_string_list(_COPIED_CLUSTER_KINDS)}",
-        build_is_human_cel(),
-        *(
-            f"oldObject.metadata.?{member}[{quote_string(key)}].hasValue()"
-            for member, key in _DEPLOYER_KEYS
-        ),
-    )
-    # The API server creates and deletes these by itself.
-    is_local_api_service = join_with_and(
-        f"request.resource.group == {quote_string(_API_SERVICE_GROUP)}",
-        "!has(oldObject.spec.service)",
-    )
-    # Whoever may update an object can set the label, but cannot change the name.
-    is_from_our_chart = join_with_and(
-        'oldObject.metadata.name.startsWith("countersign-")',
-        'oldObject.metadata.?labels["app.kubernetes.io/part-of"].orValue("") == "countersign"',
-    )
-    is_our_crd = f"oldObject.spec.group == {quote_string(GROUP)}"
+    is_wanted = cel(t"""
+        // Network plugins and autoscalers delete their own custom resources all day.
+        request.resource.group in {list(_COPIED_CLUSTER_KINDS)}
+        || {IS_HUMAN:cel}
+        // Helm, Argo CD and Flux track their objects by these annotations and labels.
+        || oldObject.metadata.?annotations[{RELEASE_NAME_ANNOTATION}].hasValue()
+        || oldObject.metadata.?annotations[{ARGO_CD_TRACKING_ID}].hasValue()
+        // This one is Argo CD's default before version 3.
+        || oldObject.metadata.?labels["app.kubernetes.io/instance"].hasValue()
+        || oldObject.metadata.?labels["argocd.argoproj.io/instance"].hasValue()
+        || oldObject.metadata.?labels["helm.toolkit.fluxcd.io/name"].hasValue()
+        || oldObject.metadata.?labels["kustomize.toolkit.fluxcd.io/name"].hasValue()
+    """)
+    needs_copy = cel(t"""
+        !has(oldObject.metadata.deletionTimestamp)
+        // The API server creates and deletes local APIServices by itself.
+        && !(request.resource.group == {_API_SERVICE_GROUP} && !has(oldObject.spec.service))
+        // Our chart's objects. Whoever may update an object can set the label, but not the name.
+        && !(oldObject.metadata.name.startsWith("countersign-")
+          && oldObject.metadata.?labels["app.kubernetes.io/part-of"].orValue("") == "countersign")
+    """)
     client_config = build_client_config(cluster_config, path)
     return [
         build_history_webhook(
@@ -478,7 +457,7 @@ def build_always_cluster_webhooks(
             "always-cluster",
             rules,
             is_wanted,
-            negate(join_with_or(IS_TERMINATING, is_local_api_service, is_from_our_chart)),
+            needs_copy,
             clientConfig=client_config,
             timeoutSeconds=1,
         ),
@@ -486,7 +465,7 @@ def build_always_cluster_webhooks(
             cluster_config,
             "always-crds",
             [ResourceRule(CRDS.group, [CRDS.resource], ["DELETE"], "Cluster").render()],
-            negate(join_with_or(IS_TERMINATING, is_our_crd)),
+            cel(t"!has(oldObject.metadata.deletionTimestamp) && oldObject.spec.group != {GROUP}"),
             clientConfig=client_config,
             timeoutSeconds=_DELETION_TIMEOUT,
         ),
@@ -500,14 +479,14 @@ def _build_kube_system_webhook(cluster_config: ClusterConfig, client_config: Jso
     for kind in COPIED_IN_KUBE_SYSTEM:
         resource, _, group = kind.partition(".")
         rules.append(ResourceRule(group, [resource], ["DELETE"], "Namespaced").render())
-    home = (
-        f'oldObject.metadata.?annotations["{RELEASE_NAMESPACE_ANNOTATION}"].orValue("kube-system")'
-    )
     return build_history_webhook(
         cluster_config,
         "always-system",
         rules,
-        negate(join_with_or(IS_TERMINATING, f'{home} == "kube-system"')),
+        cel(t"""
+            !has(oldObject.metadata.deletionTimestamp)
+            && oldObject.metadata.?annotations[{RELEASE_NAMESPACE_ANNOTATION}].orValue("kube-system") != "kube-system"
+        """),
         namespaceSelector=build_label_selector(NAMESPACE_NAME_LABEL, ["kube-system"]),
         objectSelector=build_label_selector("app.kubernetes.io/managed-by", ["Helm"]),
         clientConfig=client_config,
@@ -521,21 +500,21 @@ def build_retained_data_discard_webhook(cluster_config: ClusterConfig) -> Json:
     Where people need approval for a deletion, they need the same for discarding its data
     (decision/coverage.py).
     """
-    is_undo_data = join_with_or(
-        *(
-            f"{quote_string(label)} in oldObject.metadata.?labels.orValue({{}})"
-            for label in (LABEL_KEPT, LABEL_HISTORY)
-        )
-    )
-    notes = (
-        f"metadata.?annotations[{quote_string(note)}]"
-        for note in (ANNOTATION_DISCARD, ANNOTATION_ENVIRONMENTS, HEADER_KEY, ANNOTATION_UNUSED)
-    )
-    parts = ("?data", "?binaryData", "metadata.?labels", "metadata.?ownerReferences", *notes)
-    # Matches a deletion, and an update of any of these parts.
-    ends = join_with_or(
-        build_operation_in_cel("DELETE"), *(f"object.{part} != oldObject.{part}" for part in parts)
-    )
+    is_undo_data = cel(t"""
+        {LABEL_KEPT} in oldObject.metadata.?labels.orValue({{}})
+        || {LABEL_HISTORY} in oldObject.metadata.?labels.orValue({{}})
+    """)
+    ends = cel(t"""
+        request.operation == "DELETE"
+        || object.?data != oldObject.?data
+        || object.?binaryData != oldObject.?binaryData
+        || object.metadata.?labels != oldObject.metadata.?labels
+        || object.metadata.?ownerReferences != oldObject.metadata.?ownerReferences
+        || object.metadata.?annotations[{ANNOTATION_DISCARD}] != oldObject.metadata.?annotations[{ANNOTATION_DISCARD}]
+        || object.metadata.?annotations[{ANNOTATION_ENVIRONMENTS}] != oldObject.metadata.?annotations[{ANNOTATION_ENVIRONMENTS}]
+        || object.metadata.?annotations[{HEADER_KEY}] != oldObject.metadata.?annotations[{HEADER_KEY}]
+        || object.metadata.?annotations[{ANNOTATION_UNUSED}] != oldObject.metadata.?annotations[{ANNOTATION_UNUSED}]
+    """)
     rules, ours = (
         [ResourceRule("", ["configmaps"], ["UPDATE", "DELETE"]).render()],
         build_label_selector(
@@ -547,7 +526,7 @@ def build_retained_data_discard_webhook(cluster_config: ClusterConfig) -> Json:
         cluster_config,
         "discard",
         rules,
-        build_is_human_cel(),
+        IS_HUMAN,
         is_undo_data,
         ends,
         namespaceSelector=ours,
