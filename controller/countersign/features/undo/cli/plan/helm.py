@@ -25,6 +25,7 @@ from countersign.features.undo.cli.plan.step import UndoAction, UndoStep
 from countersign.features.undo.cli.read.presence import Unreadable
 from countersign.features.undo.history.entry import (
     CREATE,
+    DELETE,
     UPDATE,
     HistoryEntry,
     ObjectLocation,
@@ -48,17 +49,19 @@ _STORAGE_GROUPS: Final = ("snapshot.storage.k8s.io", "objectstorage.k8s.io")
 def rewind_uninstalled_revisions(changes: Sequence[RecordedChange]) -> list[RecordedChange]:
     """Gives the copies of deleted revisions the status that they had before `helm uninstall`.
 
-    Helm sets the last revision to `uninstalling` before it deletes the revisions. An entry with
-    `always` comes from `recordDeletions: Always`, which records the deletion, but not that update.
-    So the old status is inferred. It was `failed` if another revision of the release was still
-    `deployed`, because an earlier revision keeps that status only if the last one has failed.
-    Otherwise it was `deployed`.
+    Helm sets the last revision to `uninstalling` before it deletes the revisions. If that update is
+    selected, reverting it gives the old status. But it may not be, and `recordDeletions: Always`
+    does not even record it. The old status is then inferred. It was `failed` if another revision of
+    the release was still `deployed`, because an earlier revision keeps that status only if the last
+    one has failed. Otherwise it was `deployed`.
     """
+    reverted = {each.entry.uid for each in changes if each.selected and get_replaced_status(each)}
     statuses = {}
     still_deployed = set()
     for index, change in enumerate(changes):
         release, revision = parse_revision_name(change.entry.place)
-        if revision and change.entry.always and change.selected:
+        is_restored = change.selected and change.entry.operation == DELETE
+        if revision and is_restored and change.entry.uid not in reverted:
             statuses[index] = get_string(change.body, "object", "metadata", "labels", "status")
             if statuses[index] == "deployed":
                 still_deployed.add(release)
@@ -193,17 +196,19 @@ def _find_end_of_upgrade(
         if entry.operation == CREATE:
             return max(lost_update_times, default=entry.at - datetime.resolution)
         if entry.operation == UPDATE and entry.uid == creation.uid:
-            if any(map(_leaves_pending, get_list(change.body, "fields"))):
+            if get_replaced_status(change).startswith("pending-"):
                 return entry.at
             if entry.lost:
                 lost_update_times.append(entry.at)
     return max(lost_update_times, default=None)
 
 
-def _leaves_pending(field: JsonObject) -> bool:
-    """Whether the changed field is a revision's status, and was pending before."""
-    is_status = field["path"] == ["metadata", "labels", "status"]
-    return is_status and get_string(field, "old").startswith("pending-")
+def get_replaced_status(change: RecordedChange) -> str:
+    """Returns the status that a revision had before this update, or "" if it kept its status."""
+    for field in get_list(change.body, "fields"):
+        if field["path"] == ["metadata", "labels", "status"]:
+            return get_string(field, "old")
+    return ""
 
 
 def select_new_revisions(steps: Iterable[UndoStep]) -> list[UndoStep]:
