@@ -16,8 +16,9 @@ from countersign.features.undo.cli.plan.draft import Draft, plan_steps
 from countersign.features.undo.cli.plan.helm import HelmUpgrade, find_helm_upgrades
 from countersign.features.undo.cli.plan.step import UndoStep
 from countersign.features.undo.cli.read.history import History, HistoryScope, build_scope
+from countersign.features.undo.cli.read.history_filter import is_name_of_entry
 from countersign.features.undo.cli.select.selection import SelectionKind
-from countersign.features.undo.history.entry import HistoryEntry
+from countersign.features.undo.history.entry import DELETE, HistoryEntry
 
 _LONGEST_UPGRADE: Final = timedelta(days=1)
 """How long before the first selected change the start of an upgrade is looked for."""
@@ -27,7 +28,7 @@ def add_rest_of_upgrades(context: Context, draft: Draft) -> Draft:
     """Finds the upgrades that the steps are part of, and plans them anew with all their changes."""
     by_release: defaultdict[str, list[HistoryEntry]] = defaultdict(list)
     for step in draft.steps:
-        if step.release and step.changes:
+        if step.release and step.changes and not _is_named_deletion(draft, step):
             by_release[step.release] += [change.entry for change in step.changes]
     if draft.selection.kind is not SelectionKind.CHANGES or not by_release:
         return draft
@@ -50,6 +51,16 @@ def add_rest_of_upgrades(context: Context, draft: Draft) -> Draft:
     evidence = history.list_ordinary_entries(scope._replace(since=since))
     replanned = plan_steps(context, context.reader.load_changes(history, entries, evidence))
     return draft._replace(history=history, steps=_merge_steps(draft.steps, replanned, upgrades))
+
+
+def _is_named_deletion(draft: Draft, step: UndoStep) -> bool:
+    """Whether the user has named the step's only change, a deletion, as the list's commands do.
+
+    An object that an upgrade has pruned can return alone, and the release stays as it is.
+    """
+    entry = step.changes[0].entry
+    is_only_deletion = len(step.changes) == 1 and entry.operation == DELETE
+    return is_only_deletion and any(is_name_of_entry(name, entry) for name in draft.selection.names)
 
 
 def _merge_steps(

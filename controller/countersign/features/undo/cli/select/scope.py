@@ -6,7 +6,10 @@ needs those of all namespaces. The functions raise KubectlError.
 
 import re
 from collections.abc import Sequence
+from functools import partial
+from itertools import chain
 
+from countersign.cli.cluster.kubectl import run_concurrently
 from countersign.features.undo.cli.read.history import (
     CLUSTER_SCOPE,
     EVERYTHING,
@@ -61,10 +64,9 @@ def read_history_of_names(
         return reader.read(build_scope([history_filter.namespace, CLUSTER_SCOPE]))
     if history_filter.namespace:
         return reader.read(build_scope([history_filter.namespace]))
-    namespaces: set[str] = set()
-    for name in history_filter.names:
-        namespaces |= _guess_namespaces(reader, records, name)
-    history = reader.read(build_scope(namespaces))
+    # A command from the list can name hundreds of entries, and each takes a request.
+    guesses = [partial(_guess_namespaces, reader, records, name) for name in history_filter.names]
+    history = reader.read(build_scope(chain.from_iterable(run_concurrently(*guesses))))
     if any(_may_be_kind_and_name(history, records, name) for name in history_filter.names):
         return reader.widen(history, EVERYTHING)
     return history
