@@ -1,4 +1,4 @@
-"""Finds the deletions that the user may also have meant. They do not change the exit status.
+"""Finds the deletions that the user may also have meant. Only a disk's Secrets fail the undo.
 
 For example, the user restores one Deployment of a prune that also deleted a Service. The verdict
 then names the Service, with the command that restores it. "In the same minutes" means within
@@ -12,6 +12,7 @@ from collections.abc import Iterator, Sequence
 from datetime import datetime
 from typing import Final, NamedTuple
 
+from countersign.api.helm_storage import parse_revision_name
 from countersign.cli.console.printed_commands import format_command
 from countersign.features.undo.cli.context import Context
 from countersign.features.undo.cli.plan.notes import NoteReason
@@ -52,16 +53,20 @@ def find_other_deletions(
 ) -> Iterator[UndoFinding]:
     """Yields the selection's own advice, and then findings about objects that are still absent:
 
-    1. if the user named an approved deletion, what else its requester deleted in that namespace;
-    2. for each namespace of the plan, what else was deleted there in the same minutes;
-    3. the cluster-scoped objects that were deleted in the same minutes;
-    4. the application's cluster-scoped objects that another person has deleted.
+    1. if an approved deletion's disk returns, the Secrets that its requester deleted there;
+    2. if the user named an approved deletion, what else its requester deleted in that namespace;
+    3. for each namespace of the plan, what else was deleted there in the same minutes;
+    4. the cluster-scoped objects that were deleted in the same minutes;
+    5. the application's cluster-scoped objects that another person has deleted.
     """
     if plan.blockers.held:
         return  # Other commands would meet the same stuck deletion, so the next run offers them.
     if selection.advice:
         yield UndoFinding(FindingReason.ALSO_MEANT, more_lines=tuple(selection.advice.splitlines()))
     others = _select_absent(context, plan, _list_deleted_nearby(context, plan))
+    if secrets := _select_absent(context, plan, _list_secrets_of_disks(plan)):
+        yield _demand_secrets(secrets)
+        others = [entry for entry in others if entry not in secrets]
     if selection.kind is SelectionKind.DELETION:
         record = selection.records[0]  # the one deletion that the user has named
         if objects := _list_other_losses(context, plan, record):
@@ -110,6 +115,36 @@ def excuse_objects_gone_again(history_filter: HistoryFilter, plan: Plan) -> Excu
 def _build_hint(subject: str, description: str, remedy: str) -> UndoFinding:
     reason = FindingReason.ALSO_MEANT
     return UndoFinding(subject=subject, reason=reason, description=description, remedy=remedy)
+
+
+def _list_secrets_of_disks(plan: Plan) -> list[HistoryEntry]:
+    """Returns the Secrets without a step that were deleted beside an approved deletion's disk.
+
+    Time does not count: the Secret needs no approval, so it may go hours before the disk.
+    """
+    claims = {step.place.namespaced_name for step in plan.steps if step.is_claim and step.writes}
+    planned = {step.place for step in plan.steps}
+    latest = {}
+    for record in plan.records:
+        if not (record.scope and any(volume.claim in claims for volume in record.volumes)):
+            continue
+        cascades = Cascades(plan.history.list_entries(build_scope(record.namespaces)))
+        for entry in cascades.deletions.values():
+            is_secret = entry.place.is_secret and not parse_revision_name(entry.place).release
+            if is_secret and entry.username == record.requester and entry.place not in planned:
+                latest[entry.place] = entry
+    return [entry for entry in latest.values() if entry.name not in plan.history.undone]
+
+
+def _demand_secrets(secrets: Sequence[HistoryEntry]) -> UndoFinding:
+    names = format_truncated_list([entry.place.display_name for entry in secrets], _MAX_LISTED)
+    command = format_command("undo", *(entry.name for entry in secrets))
+    description = (
+        f"Still absent: {names}, which {secrets[0].username} also deleted. "
+        "A restored disk may be useless without its password or key."
+    )
+    finding = _build_hint(names, description, f"To restore what is absent, run: {command}")
+    return finding._replace(is_failure=True)
 
 
 def _offer_deletions_by_others(context: Context, plan: Plan) -> Iterator[UndoFinding]:
