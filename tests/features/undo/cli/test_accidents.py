@@ -94,7 +94,7 @@ def test_name_of_an_approved_deletion_also_means_its_namesakes(cluster, is_recor
         delete(cluster, create(cluster, "db", "StatefulSet"), OPERATOR)
     else:
         delete_with_approval(cluster, "StatefulSet")
-    assert "shop/db" in list_rows(cluster)
+    assert len(list_rows(cluster)) == 1
     assert cluster.undo("shop/db", privileged=True) == 0
     assert list_kinds(cluster) == ["services", "statefulsets"]
 

@@ -140,14 +140,14 @@ def test_what_an_operator_deletes_without_owners_shares_the_row(shop, secret, la
     assert list_rows(shop) == later
 
 
-def test_each_of_two_databases_gets_its_own_parts(shop):
+def test_two_databases_of_one_job_share_a_row_with_their_parts(shop):
     for name in ("db", "cache"):
         delete_database(shop, name=name)
     for name in ("db", "cache"):
         delete(shop, create(shop, f"{name}-key"), OPERATOR)
-    rows = list_rows(shop)
-    assert (len(rows), run_row(shop, rows[0])) == (2, 0)
-    assert list_objects(shop) == ["ledgers/cache", "secrets/cache-key", "statefulsets/cache"]
+    [row] = list_rows(shop)
+    assert run_row(shop, row) == 0
+    assert (len(list_objects(shop)), list_rows(shop)) == (6, [])
 
 
 @pytest.mark.parametrize("cause", ["time", "person"])

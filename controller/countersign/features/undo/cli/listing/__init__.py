@@ -11,6 +11,9 @@ Start with `print_restorable_deletions` in `restorable.py`. Its rows have two so
   newest deletions until the list is full, and `folding.py` merges the accidents that one command
   restores. `wide_accidents.py` does so across namespaces.
 
+`jobs.py` then merges the rows of what an agent has deleted in one go, and adds the deletions that
+needed no approval. `uninstallations.py` tells it which of them belong to one Helm release.
+
 Each row has the command that restores it. `restorable.py` asks `../select/names.py` what a name
 would mean to `undo`, and shows the name only if it selects that row. `states.py` reads whether its
 objects are still terminating, and `../report/deletions.py` prints the table.

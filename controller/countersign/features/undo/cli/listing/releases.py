@@ -4,9 +4,10 @@ Helm stores each revision in a Secret or ConfigMap. The list that `undo` prints 
 was uninstalled, but leaves out the deleted revisions of a release that has been deployed since.
 """
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 from datetime import datetime
 from functools import cache, partial
+from typing import Final
 
 from countersign.api.helm_storage import parse_revision_name
 from countersign.cli.cluster.kubectl import KubectlClient, KubectlError
@@ -14,8 +15,11 @@ from countersign.features.undo.cli.read.history import History
 from countersign.features.undo.cli.read.history_reader import HistoryReader
 from countersign.features.undo.cli.read.live import list_all_pages
 from countersign.features.undo.history.entry import HistoryEntry
-from countersign.kube.document import get_string
+from countersign.kube.document import JsonObject, get_mapping, get_string
 from countersign.kube.times import parse_optional_time
+from countersign.kube.words import format_truncated_list
+
+_MAX_RELEASES: Final = 2
 
 
 def list_uninstalled_releases(
@@ -32,10 +36,18 @@ def list_uninstalled_releases(
             highest_revisions[release] = entry
     uninstalled = []
     for change in reader.load_bodies(history, list(highest_revisions.values())):
-        status = get_string(change.body, "object", "metadata", "labels", "status")
-        if status in ("uninstalling", "uninstalled"):
+        revision = get_mapping(change.body, "object")
+        if is_uninstalled(revision):
             uninstalled.append(parse_revision_name(change.entry.place).release)
     return uninstalled
+
+
+def is_uninstalled(revision: JsonObject) -> bool:
+    return get_string(revision, "metadata", "labels", "status") in ("uninstalling", "uninstalled")
+
+
+def describe_uninstalled(releases: Sequence[str]) -> str:
+    return f"Helm release {format_truncated_list(releases, _MAX_RELEASES)} uninstalled"
 
 
 def find_outdated_revisions(

@@ -20,12 +20,12 @@ from functools import partial
 from itertools import chain
 from typing import Final
 
-from countersign.api.helm_storage import parse_revision_name
 from countersign.cli.cluster.kubectl import KubectlClient, run_concurrently
 from countersign.cli.console.terminal import Terminal
 from countersign.features.undo.cli.context import Context, UndoOptions
 from countersign.features.undo.cli.listing.accidents import choose_accidents
 from countersign.features.undo.cli.listing.folding import Accident, fold_accidents
+from countersign.features.undo.cli.listing.jobs import fold_jobs
 from countersign.features.undo.cli.listing.open_deletions import is_open
 from countersign.features.undo.cli.listing.open_records import (
     OpenRecord,
@@ -33,7 +33,10 @@ from countersign.features.undo.cli.listing.open_records import (
     try_listing_volumes,
 )
 from countersign.features.undo.cli.listing.reactions import fold_reactions
-from countersign.features.undo.cli.listing.releases import list_uninstalled_releases
+from countersign.features.undo.cli.listing.releases import (
+    describe_uninstalled,
+    list_uninstalled_releases,
+)
 from countersign.features.undo.cli.listing.search import find_accidents
 from countersign.features.undo.cli.listing.states import add_states
 from countersign.features.undo.cli.listing.wide_accidents import (
@@ -55,6 +58,7 @@ from countersign.features.undo.cli.read.records import (
 )
 from countersign.features.undo.cli.report.deletions import (
     DeletionRow,
+    describe_object,
     find_deletion_time,
     print_deletion_list,
 )
@@ -70,14 +74,13 @@ from countersign.features.undo.cli.select.names import (
 )
 from countersign.features.undo.history.cascades import LONGEST_PRUNE
 from countersign.features.undo.history.entry import DELETE, HistoryEntry, ObjectLocation
-from countersign.features.undo.history.kinds import CLAIMS, DEFINITIONS
+from countersign.features.undo.history.kinds import DEFINITIONS
 from countersign.kube.document import JsonObject
 from countersign.kube.times import render_time
-from countersign.kube.words import format_count, format_truncated_list
+from countersign.kube.words import format_count
 from countersign.presentation.text import Caution
 
 _MAX_ACCIDENTS: Final = 30
-_MAX_RELEASES: Final = 2
 
 
 def print_restorable_deletions(
@@ -122,6 +125,7 @@ def print_restorable_deletions(
         accidents = [accident for accident in accidents if accident.roots in shown]
     rows = [_build_accident_row(reader, facts, history, accident) for accident in accidents]
     rows = _add_records(facts, history, rows, open_records, volumes.by_name)
+    rows = fold_jobs(reader, history, records, rows)
     print_deletion_list(terminal, add_states(reader, history, rows), now, has_more=has_more)
     if reader.store.is_turned_off:
         terminal.print_line(Caution(HISTORY_OFF))
@@ -136,7 +140,7 @@ def _add_records(
     records: Sequence[OpenRecord],
     volumes: Mapping[str, JsonObject],
 ) -> list[DeletionRow]:
-    """Returns a row for each accident and each record, the latest first.
+    """Returns a row for each accident and each record.
 
     A disk that was released in an accident gets no row of its own, since the accident's command
     restores it too.
@@ -156,7 +160,7 @@ def _add_records(
         rows.append(row._replace(volumes=released, until=until))
     uncovered = [listed for listed in records if listed.record.name not in covered]
     record_rows = _build_record_rows(facts, history, uncovered, volumes)
-    return sorted([*rows, *record_rows], key=lambda row: row.at, reverse=True)
+    return [*rows, *record_rows]
 
 
 def _build_accident_row(
@@ -165,13 +169,13 @@ def _build_accident_row(
     roots = [*accident.roots, *accident.joined]
     deletions = facts.cascades.expand(roots)
     main = max(accident.roots, key=lambda root: _rank_as_subject(facts, root))
-    subject = _describe_object(main.place)
+    subject = describe_object(main.place)
     others = _count_other_objects(history, deletions, main.place)
     if accident.arguments:  # Only an accident across several namespaces has these already.
         subject = f"{others + 1} objects in {describe_namespaces(accident.roots)}"
         others = 0
     elif main.place.namespace and (releases := list_uninstalled_releases(reader, history, roots)):
-        subject = f"Helm release {format_truncated_list(releases, _MAX_RELEASES)} uninstalled"
+        subject = describe_uninstalled(releases)
     return DeletionRow(
         at=max(root.at for root in roots),
         is_time_exact=True,
@@ -203,16 +207,6 @@ def _count_other_objects(
     closed = {entry.uid for entry in deletions if not is_open(history, entry)}
     names = {entry.place.key for entry in deletions if entry.uid not in closed}
     return len(names - {subject.key})
-
-
-def _describe_object(place: ObjectLocation) -> str:
-    release, revision = parse_revision_name(place)
-    if release:
-        return f"revision {revision} of Helm release {release}"
-    kinds = {"namespaces": "namespace", CLAIMS: "PVC", DEFINITIONS: "CRD"}
-    if place.qualified_resource not in kinds:
-        return place.display_name
-    return f"{kinds[place.qualified_resource]} {place.namespaced_name}"
 
 
 def _name_object(place: ObjectLocation) -> str:
@@ -311,7 +305,7 @@ def _build_record_rows(
         used_arguments.add(arguments)
         deleted_at = find_deletion_time(record, listed.deletions, volumes)
         users = [listed.deleter, *(root.username for root in listed.reactions)]
-        subject = _describe_object(record.target)
+        subject = describe_object(record.target)
         others = _count_other_objects(history, listed.deletions, record.target)
         if record.is_unused:  # The namespace itself has outlived this approval.
             subject = f"{format_count(others, 'object')} in {subject}"

@@ -57,10 +57,25 @@ def list_approved_requests(
     return [request for request in requests if request.target.namespace in namespaces]
 
 
+def list_namespaces_of_requests(cluster: KubectlClient) -> set[str]:
+    """Returns the namespaces of all requests' targets and Helm releases. Raises KubectlError."""
+    namespaces = set()
+    for request in _list_requests(cluster):
+        target = request.target
+        namespaces.add(target.name if target.is_namespace else target.namespace)
+        if request.uninstallation:
+            namespaces.add(request.uninstallation.namespace)
+    return namespaces
+
+
 def list_executed_requests(cluster: KubectlClient) -> list[RequestView]:
     """Returns the requests whose outcome is Executed. Raises KubectlError."""
+    return _list_requests(cluster, fieldSelector="status.outcome=Executed")
+
+
+def _list_requests(cluster: KubectlClient, **parameters: str) -> list[RequestView]:
     try:
-        documents = list(list_all_pages(cluster, _PATH, fieldSelector="status.outcome=Executed"))
+        documents = list(list_all_pages(cluster, _PATH, **parameters))
     except KubectlError as error:
         if not error.is_forbidden:
             raise

@@ -8,6 +8,7 @@ from collections.abc import Iterable, Mapping, Sequence
 from datetime import datetime
 from typing import Final, NamedTuple
 
+from countersign.api.helm_storage import parse_revision_name
 from countersign.api.quantity import parse_quantity_bytes
 from countersign.cli.console.layout import print_table
 from countersign.cli.console.printed_commands import format_command
@@ -15,6 +16,7 @@ from countersign.cli.console.terminal import Terminal
 from countersign.features.undo.cli.read.claims import get_release_time
 from countersign.features.undo.cli.read.records import DeletionRecord, RecordedVolume
 from countersign.features.undo.history.entry import HistoryEntry, ObjectLocation
+from countersign.features.undo.history.kinds import CLAIMS, DEFINITIONS
 from countersign.features.undo.volumes.record import UNKNOWN_REQUESTER
 from countersign.kube.document import JsonObject, get_string
 from countersign.kube.words import format_count, format_truncated_list
@@ -108,6 +110,16 @@ def _describe_loss(row: DeletionRow) -> str:
         reader = "you may not" if row.unknown.is_denied else "undo cannot"
         loss += f" (state unknown: {reader} read {row.unknown.subject or 'it'})"
     return loss
+
+
+def describe_object(place: ObjectLocation) -> str:
+    release, revision = parse_revision_name(place)
+    if release:
+        return f"revision {revision} of Helm release {release}"
+    kinds = {"namespaces": "namespace", CLAIMS: "PVC", DEFINITIONS: "CRD"}
+    if place.qualified_resource not in kinds:
+        return place.display_name
+    return f"{kinds[place.qualified_resource]} {place.namespaced_name}"
 
 
 def describe_approvers(record: DeletionRecord) -> str:
