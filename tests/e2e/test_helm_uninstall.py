@@ -141,6 +141,45 @@ class Release:
         waiting.until(lambda: not self.list_requests("Pending", "Approved"), "all were to end")
 
 
+def check_that_one_row_restores(release, objects, folder):
+    """After an approved uninstallation, one row of `undo` restores the release, and its next
+    upgrade passes. `objects` are those of its manifest.
+    """
+    admin = ShellUser.at(release.cluster.paths, "admin", folder)
+    listed = admin.run("kubectl countersign undo").text
+    rows = [line for line in listed.splitlines() if f" {release.namespace}/" in line]
+    assert len(rows) == 1, listed
+    assert f"Helm release {release.namespace}/shop uninstalled" in rows[0]
+    command = rows[0][rows[0].index("kubectl countersign undo") :]
+    restored = admin.run(f"{command} --yes --privileged")
+    assert restored.code == 0, restored.text
+    assert sorted(release.read_uids(objects)) == sorted(objects), restored.text
+    assert release.read_status() == "deployed"
+    upgraded = release.helm("alice", "upgrade", "shop", CHART, values=release.values)
+    assert upgraded.returncode == 0, upgraded.stderr
+
+
+@pytest.mark.parametrize("driver", ["secret", pytest.param("configmap", marks=pytest.mark.nightly)])
+@pytest.mark.parametrize("seed", SEEDS[:2])
+def test_one_row_restores_an_approved_uninstallation(cluster, program, driver, seed, tmp_path):
+    helm = tmp_path / "helm"
+    helm.write_text(f'#!/bin/sh\nHELM_DRIVER={driver} exec "{program}" "$@"\n')
+    helm.chmod(0o700)
+    draw = random.Random(seed)
+    release = Release(cluster, helm)
+    hooks = dict(draw.sample(sorted(HOOKS.items()), draw.randint(0, 3)))
+    parts = draw.sample(["web", "db", "queue"], draw.randint(1, 3))
+    assert release.deploy("alice", parts=parts, hooks=hooks).returncode == 0
+    if seed % 2 == 0:  # The agent adds objects of its own, also outside the namespace.
+        own = {"elsewhere": cluster.namespace("edge"), "scratch": unique_name("scratch")}
+        assert release.deploy("rogue", parts=[*parts, "own"], **own).returncode == 0
+    objects = release.list_manifest()
+    assert not release.uninstall()
+    release.approve(release.list_requests("Pending"))
+    assert release.uninstall()
+    check_that_one_row_restores(release, objects, tmp_path)
+
+
 def test_denied_uninstallation_changes_nothing_and_the_approved_one_finishes(
     cluster, program, tmp_path
 ):
