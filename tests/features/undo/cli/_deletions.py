@@ -6,10 +6,12 @@ from datetime import datetime
 from itertools import pairwise
 
 from countersign.api.names import API_VERSION
+from countersign.cli.cluster.kubectl import KubectlError
 from countersign.features.undo.cli.listing.restorable import print_restorable_deletions
 from countersign.features.undo.cli.read.cache import CachingClient
 from countersign.kube.document import get_owner_uids
 from tests.features.undo.cli._history import (
+    FORBIDDEN,
     build,
     refer_to,
 )
@@ -87,3 +89,21 @@ def run_printed(cluster, arguments):
         all_deletions="--all-deletions" in words,
         privileged=True,
     )
+
+
+def spy_on_reads(cluster, is_denied=lambda _path: False):
+    """Returns a list that gets the path of each request, and the objects of its answer."""
+    reads = []
+    send = cluster.send_raw_request
+
+    def send_and_note(verb, path, document=None):
+        objects = []
+        reads.append((path, objects))
+        if is_denied(path):
+            raise KubectlError(FORBIDDEN, FORBIDDEN)
+        answer = send(verb, path, document)
+        objects += answer.get("items", [answer])
+        return answer
+
+    cluster.send_raw_request = send_and_note
+    return reads

@@ -14,10 +14,10 @@ from tests.features.undo.cli._deletions import (
     list_names,
     list_rows,
     run_printed,
+    spy_on_reads,
 )
 from tests.features.undo.cli._helm import FIRST, chart, install, upgrade
 from tests.features.undo.cli._history import FORBIDDEN, STORE, build, build_helm_revision
-from tests.features.undo.cli.test_list_growth import spy_on_reads
 from tests.support.objects import HOUR, KIRO, MINUTE
 
 
@@ -142,10 +142,23 @@ def test_second_uninstallation_of_a_name_leaves_the_first_its_row(shop):
     assert shop.read(original.secret)["data"] == {"password": "b2xk"}
 
 
+def test_row_of_a_reinstalled_release_offers_to_replace_its_password(shop):
+    original = Release(shop)
+    original.uninstall()
+    Release(shop, password="bmV3")
+    shop.create(build("ConfigMap", "later"), KIRO)
+    [row] = list_rows(shop)
+    assert (run_printed(shop, row), "--replace" in shop.shown) == (1, True)
+    assert shop.undo(*row.split(), replace=True, privileged=True) == 0
+    assert (original.is_whole(), list_rows(shop)) == (True, [])
+    assert shop.read(original.secret)["data"] == {"password": "b2xk"}
+
+
 def test_user_who_may_not_read_secrets_gets_one_row_too(shop):
     Release(shop).uninstall()
     shop.errors["get", "/secrets"] = FORBIDDEN
     assert len(list_rows(shop)) == 1
+    assert "with 2 other objects" in shop.shown
 
 
 def test_namespace_that_went_with_the_release_keeps_its_simple_command(shop):

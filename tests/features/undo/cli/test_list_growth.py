@@ -4,7 +4,6 @@ from collections import Counter
 
 import pytest
 
-from countersign.cli.cluster.kubectl import KubectlError
 from countersign.features.undo.cli.read.cache import CachingClient
 from countersign.features.undo.cli.read.entries_by_name import EntriesByName
 from countersign.features.undo.cli.read.history import EVERYTHING
@@ -13,27 +12,9 @@ from countersign.features.undo.cli.read.history_reader import HistoryReader
 from countersign.features.undo.cli.read.live import try_reading_live_objects
 from countersign.features.undo.cli.read.presence import Absent, Present, Unreadable
 from countersign.features.undo.history.cascades import Cascades
-from tests.features.undo.cli._deletions import attempt, delete, list_rows
-from tests.features.undo.cli._history import FORBIDDEN, STORE, build, locate
+from tests.features.undo.cli._deletions import attempt, delete, list_rows, spy_on_reads
+from tests.features.undo.cli._history import STORE, build, locate
 from tests.features.undo.history._recorded import COLLECTOR
-
-
-def spy_on_reads(cluster, is_denied=lambda _path: False):
-    """Returns a list that gets the path of each request, and the objects of its answer."""
-    reads = []
-    send = cluster.send_raw_request
-
-    def send_and_note(verb, path, document=None):
-        objects = []
-        reads.append((path, objects))
-        if is_denied(path):
-            raise KubectlError(FORBIDDEN, FORBIDDEN)
-        answer = send(verb, path, document)
-        objects += answer.get("items", [answer])
-        return answer
-
-    cluster.send_raw_request = send_and_note
-    return reads
 
 
 def add_secrets(cluster, namespaces, count, prefix="key", value="MQ=="):
