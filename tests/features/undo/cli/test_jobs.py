@@ -149,6 +149,7 @@ def test_row_of_a_reinstalled_release_offers_to_replace_its_password(shop):
     shop.create(build("ConfigMap", "later"), KIRO)
     [row] = list_rows(shop)
     assert (run_printed(shop, row), "--replace" in shop.shown) == (1, True)
+    assert "sh.helm.release" not in shop.shown
     assert shop.undo(*row.split(), replace=True, privileged=True) == 0
     assert (original.is_whole(), list_rows(shop)) == (True, [])
     assert shop.read(original.secret)["data"] == {"password": "b2xk"}

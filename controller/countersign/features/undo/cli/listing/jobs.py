@@ -15,7 +15,10 @@ from itertools import chain
 from typing import NamedTuple
 
 from countersign.features.undo.cli.listing.open_deletions import is_open, select_unrestored
-from countersign.features.undo.cli.listing.releases import describe_uninstalled
+from countersign.features.undo.cli.listing.releases import (
+    describe_uninstalled,
+    find_outdated_revisions,
+)
 from countersign.features.undo.cli.listing.uninstallations import find_uninstallations
 from countersign.features.undo.cli.read.cascades import is_housekeeping
 from countersign.features.undo.cli.read.change_requests import list_namespaces_of_requests
@@ -124,12 +127,16 @@ def _list_actions(
     """Returns the actions among the entries, and a history that covers them."""
     history, uninstallations = find_uninstallations(reader, history, entries)
     actions = []
+    deletions = Cascades(entries).deletions
+    # A release that has been installed again keeps its new revisions.
+    outdated = {entry.uid for entry in find_outdated_revisions(reader.cluster, deletions.values())}
     for release, all_entries in uninstallations:
-        if open_entries := [entry for entry in all_entries if is_open(history, entry)]:
+        current = [entry for entry in all_entries if entry.uid not in outdated]
+        if open_entries := [entry for entry in current if is_open(history, entry)]:
             actions.append(_Action(release.partition("/")[0], open_entries, release))
     uninstalled = {entry.uid for entry in _list_entries(actions)}
-    for uid, entry in Cascades(entries).deletions.items():
-        if uid not in uninstalled:
+    for uid, entry in deletions.items():
+        if uid not in uninstalled and uid not in outdated:
             actions.append(_Action(entry.place.effective_namespace, [entry]))
     return history, actions
 
