@@ -26,12 +26,11 @@ TEST_PYTHON := $(shell read -r version <.python-version; echo $$version)
 ISOLATE := $(PY) -I tests/runner/isolate.py
 RUN = $(ISOLATE) $(PY) -m
 PYTEST = $(RUN) pytest
-# The demo and `make up` need few of the tests' packages, so they have an environment of their own. It takes the first of these versions that the PATH has.
+# The demo needs few of the tests' packages, so it has an environment of its own. It takes the first of these versions that the PATH has.
 DEMO_PYTHON ?= 3.15,3.14
 DEMO_VENV := build/demo-venv
 DEMO_PY := $(DEMO_VENV)/bin/python
 DEMO_STAMP := $(DEMO_VENV)/.installed-$(DEMO_PYTHON)
-DEMO_RUN := $(DEMO_PY) -I tests/runner/isolate.py $(DEMO_PY) -m
 # Named by what they are not, so that no new suite is forgotten.
 ON_A_CLUSTER := tests/e2e tests/jailbreak
 NOT_UNIT := $(ON_A_CLUSTER) tests/release
@@ -55,19 +54,19 @@ SECONDS ?= 60
 ##@ Start here
 
 demo: $(DEMO_STAMP) ## Shows the main job: an agent's deletion is denied, and a second person approves it; PLAIN=1: without the plugin
-	@$(DEMO_RUN) tests.demo
+	@$(DEMO_PY) -I tests/runner/isolate.py $(DEMO_PY) -m tests.demo
 
 # What is quick comes first, and the first failure ends it.
 test: lint types imports unit-fast essential ## Runs lint, types and most unit tests, and on a real API server the main job and the chief attacks
 
-up: $(DEMO_STAMP) ## Starts a local cluster with Countersign for you to try
-	@$(DEMO_RUN) tests.controlplane up
+up: venv ## Starts a local cluster with Countersign for you to try
+	@$(RUN) tests.controlplane up
 
-down: $(DEMO_STAMP) ## Stops that cluster, and removes its state
-	@$(DEMO_RUN) tests.controlplane down
+down: venv ## Stops that cluster, and removes its state
+	@$(RUN) tests.controlplane down
 
-logs: $(DEMO_STAMP) ## Updates that cluster's logs in .cluster/logs, and lists them
-	@$(DEMO_RUN) tests.controlplane logs
+logs: venv ## Updates that cluster's logs in .cluster/logs, and lists them
+	@$(RUN) tests.controlplane logs
 
 help: ## Prints this list
 	@awk -F ':.*## ' '/^##@ / { printf "%s%s:\n", gap, substr($$0, 5); gap = "\n" } /^[a-z0-9-]+:.*## / { printf "  make %-14s %s\n", $$1, $$2 }' $(MAKEFILE_LIST)

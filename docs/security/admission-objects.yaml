@@ -300,15 +300,15 @@ admissionObjects:
         && request.userInfo.?username.orValue("").split(":")[2] in ["agents"])
     - name: a-change-that-matters
       expression: >-
-        ((request.operation in ["DELETE"])
-        && ((!(false))
-        || ((!(request.?options.propagationPolicy.orValue("") == "Orphan"))
-        && ((oldObject.?spec.persistentVolumeClaimRetentionPolicy.whenDeleted.orValue("") == "Delete")
-        || (oldObject.metadata.?uid.orValue("") in [])))))
-        || ((request.?subResource.orValue("") == "scale")
-        && (object.?spec.replicas.orValue(0) < oldObject.?spec.replicas.orValue(0)))
-        || ((request.operation in ["UPDATE"])
-        && false)
+        request.operation == "DELETE"
+        && (!(false)
+        || request.?options.propagationPolicy.orValue("") != "Orphan"
+        && (oldObject.?spec.persistentVolumeClaimRetentionPolicy.whenDeleted.orValue("") == "Delete"
+        || oldObject.metadata.?uid.orValue("") in []))
+        || request.?subResource.orValue("") == "scale"
+        && object.?spec.replicas.orValue(0) < oldObject.?spec.replicas.orValue(0)
+        || (request.operation == "UPDATE"
+        && (false))
   - name: agents-claims.kube-countersign.dev
     clientConfig:
       service:
@@ -357,24 +357,24 @@ admissionObjects:
         && request.userInfo.?username.orValue("").split(":")[2] in ["agents"])
     - name: may-stop-or-drop-claims
       expression: >-
-        ((request.operation in ["CREATE"])
-        && ((!(object.?spec.persistentVolumeClaimRetentionPolicy.whenDeleted.orValue("Retain") == "Retain"))
-        || (!(object.?spec.persistentVolumeClaimRetentionPolicy.whenScaled.orValue("Retain") == "Retain"))))
-        || ((object.?spec.scaleTargetRef.kind.orValue("").lowerAscii() == "statefulset")
-        && ((oldObject == null)
-        || (object.spec != oldObject.spec)
-        || (object.metadata.?annotations != oldObject.metadata.?annotations)))
-        || (((request.operation in ["UPDATE"])
-        && (request.resource.group == "apps")
-        && (object.?spec.replicas.orValue((request.?subResource.orValue("") == "scale" ? 0 : 1)) == 0)
-        && (oldObject.?spec.replicas.orValue((request.?subResource.orValue("") == "scale" ? 0 : 1)) > 0))
-        || ((request.operation in ["UPDATE"])
-        && ((request.resource.group == "")
-        && (request.resource.resource in ["services"])
-        && (request.?subResource.orValue("") == ""))
-        && ((oldObject.?spec.type.orValue("") == "LoadBalancer")
-        && (oldObject.?status.loadBalancer.ingress.orValue([]).size() > 0))
-        && (!(object.?spec.type.orValue("") == "LoadBalancer"))))
+        request.operation == "CREATE"
+        && (object.?spec.persistentVolumeClaimRetentionPolicy.whenDeleted.orValue("Retain") != "Retain"
+        || object.?spec.persistentVolumeClaimRetentionPolicy.whenScaled.orValue("Retain") != "Retain")
+        || object.?spec.scaleTargetRef.kind.orValue("").lowerAscii() == "statefulset"
+        && (oldObject == null
+        || object.spec != oldObject.spec
+        || object.metadata.?annotations != oldObject.metadata.?annotations)
+        || ((request.operation == "UPDATE"
+        && request.resource.group == "apps"
+        && object.?spec.replicas.orValue(request.?subResource.orValue("") == "scale" ? 0 : 1) == 0
+        && oldObject.?spec.replicas.orValue(request.?subResource.orValue("") == "scale" ? 0 : 1) > 0)
+        || request.operation == "UPDATE"
+        && request.resource.group == ""
+        && request.resource.resource == "services"
+        && request.?subResource.orValue("") == ""
+        && oldObject.?spec.type.orValue("") == "LoadBalancer"
+        && oldObject.?status.loadBalancer.ingress.orValue([]).size() > 0
+        && object.?spec.type.orValue("") != "LoadBalancer")
   - name: agents-scaling.kube-countersign.dev
     clientConfig:
       service:
@@ -407,10 +407,10 @@ admissionObjects:
         && request.userInfo.?username.orValue("").split(":")[2] in ["agents"])
     - name: stops-it
       expression: >-
-        (request.operation in ["UPDATE"])
-        && (request.resource.group == "apps")
-        && (object.?spec.replicas.orValue((request.?subResource.orValue("") == "scale" ? 0 : 1)) == 0)
-        && (oldObject.?spec.replicas.orValue((request.?subResource.orValue("") == "scale" ? 0 : 1)) > 0)
+        request.operation == "UPDATE"
+        && request.resource.group == "apps"
+        && object.?spec.replicas.orValue(request.?subResource.orValue("") == "scale" ? 0 : 1) == 0
+        && oldObject.?spec.replicas.orValue(request.?subResource.orValue("") == "scale" ? 0 : 1) > 0
   - name: agents-scaling-system.kube-countersign.dev
     clientConfig:
       service:
@@ -443,10 +443,10 @@ admissionObjects:
         && request.userInfo.?username.orValue("").split(":")[2] in ["agents"])
     - name: stops-it
       expression: >-
-        (request.operation in ["UPDATE"])
-        && (request.resource.group == "apps")
-        && (object.?spec.replicas.orValue((request.?subResource.orValue("") == "scale" ? 0 : 1)) == 0)
-        && (oldObject.?spec.replicas.orValue((request.?subResource.orValue("") == "scale" ? 0 : 1)) > 0)
+        request.operation == "UPDATE"
+        && request.resource.group == "apps"
+        && object.?spec.replicas.orValue(request.?subResource.orValue("") == "scale" ? 0 : 1) == 0
+        && oldObject.?spec.replicas.orValue(request.?subResource.orValue("") == "scale" ? 0 : 1) > 0
   - name: agents-pods.kube-countersign.dev
     clientConfig:
       service:
@@ -742,15 +742,15 @@ admissionObjects:
         && !((!(old.?kind.orValue("") == new.?kind.orValue(""))
         || !(old.?name.orValue("") == new.?name.orValue(""))
         || !(old.?uid.orValue("") == new.?uid.orValue(""))))))))
-        || (request.operation in ["UPDATE"]
-        && kind in ["persistentvolumeclaims"])
-        && object.metadata.?managedFields.orValue([]).exists(entry, entry.?manager.orValue("") in ["k3s",
+        || request.operation in ["UPDATE"]
+        && kind in ["persistentvolumeclaims"]
+        && object.metadata.?managedFields.orValue([]).exists(entry, (entry.?manager.orValue("") in ["k3s",
         "kube-controller-manager", "kubelite"]
-        && entry.?fieldsV1[?"f:spec"][?"f:accessModes"].hasValue())
-        && !oldObject.metadata.?managedFields.orValue([]).exists(entry, entry.?manager.orValue("") in ["k3s",
+        && entry.?fieldsV1[?"f:spec"][?"f:accessModes"].hasValue()))
+        && !oldObject.metadata.?managedFields.orValue([]).exists(entry, (entry.?manager.orValue("") in ["k3s",
         "kube-controller-manager", "kubelite"]
-        && entry.?fieldsV1[?"f:spec"][?"f:accessModes"].hasValue())
-        || (request.operation in ["UPDATE"]
+        && entry.?fieldsV1[?"f:spec"][?"f:accessModes"].hasValue()))
+        || request.operation in ["UPDATE"]
         && kind in ["applications", "applicationsets", "cassandradatacenters", "cephblockpools", "cephclusters",
         "cephfilesystems", "cephobjectstores", "clickhouseinstallations", "clusters", "cronworkflows",
         "customresourcedefinitions", "databases", "elasticsearches", "gateways", "grpcroutes", "helmreleases", "httproutes",
@@ -761,53 +761,53 @@ admissionObjects:
         "redisreplications", "rollouts", "scaledjobs", "scaledobjects", "scyllaclusters", "services", "sparkapplications",
         "superstreams", "taskruns", "tcproutes", "tenants", "tidbclusters", "tlsroutes", "udproutes", "vitessclusters",
         "volumegroupsnapshotcontents", "volumes", "volumesnapshotcontents", "volumesnapshots", "workflows"]
-        && !(request.resource.group + "/" + kind in ["postgresql.cnpg.io/databases"]))
+        && !(request.resource.group + "/" + kind in ["postgresql.cnpg.io/databases"])
         && oldObject.?metadata.finalizers.orValue([]).exists(old, (old == "orphan"
         || request.resource.resource in ["customresourcedefinitions", "namespaces", "persistentvolumeclaims",
         "persistentvolumes"])
         && !(old in object.?metadata.finalizers.orValue([])))
-        || (request.operation in ["UPDATE"]
-        && kind in ["namespaces/finalize"])
-        || (request.operation in ["UPDATE"]
+        || request.operation in ["UPDATE"]
+        && kind in ["namespaces/finalize"]
+        || request.operation in ["UPDATE"]
         && kind in ["artifactgenerators/status", "buckets/status", "cronjobs/status", "customresourcedefinitions/status",
         "daemonsets/status", "deployments/status", "externalartifacts/status", "gateways/status", "gitrepositories/status",
         "grpcroutes/status", "helmcharts/status", "helmreleases/status", "helmrepositories/status", "httproutes/status",
         "ingresses/status", "kustomizations/status", "namespaces/status", "ocirepositories/status",
         "persistentvolumeclaims/status", "persistentvolumes/status", "services/status", "statefulsets/status",
-        "tcproutes/status", "tlsroutes/status", "udproutes/status"])
+        "tcproutes/status", "tlsroutes/status", "udproutes/status"]
         && !(request.resource.resource in ["certificatesigningrequests", "podcertificaterequests"])
-        || (request.operation in ["UPDATE"]
-        && kind in ["customresourcedefinitions"])
+        || request.operation in ["UPDATE"]
+        && kind in ["customresourcedefinitions"]
         && (oldObject.?spec.versions.orValue([]).exists(old, !(object.?spec.versions.orValue([]).exists(new,
         new.?name.orValue("") == old.?name.orValue("")
         && (new.?served.orValue(false)
         || !(old.?served.orValue(false))))))
         || object.?spec.conversion != oldObject.?spec.conversion)
-        || (request.operation in ["CREATE", "UPDATE"]
-        && kind in ["customresourcedefinitions"])
+        || request.operation in ["CREATE", "UPDATE"]
+        && kind in ["customresourcedefinitions"]
         && object.?spec.names.listKind.hasValue()
         && !(object.?spec.names.listKind.orValue("") == (object.?spec.names.kind.orValue("") + "List"))
         && (oldObject == null
         || object.?spec.names != oldObject.?spec.names)
-        || (request.operation in ["CREATE", "UPDATE"]
-        && kind in ["persistentvolumes"])
+        || request.operation in ["CREATE", "UPDATE"]
+        && kind in ["persistentvolumes"]
         && !(object.?spec.persistentVolumeReclaimPolicy.orValue("Retain") == "Retain")
         && (oldObject == null
         || object.?spec.persistentVolumeReclaimPolicy != oldObject.?spec.persistentVolumeReclaimPolicy)
-        || (request.operation in ["UPDATE"]
-        && kind in ["persistentvolumes"])
+        || request.operation in ["UPDATE"]
+        && kind in ["persistentvolumes"]
         && (object.?spec.claimRef.namespace != oldObject.?spec.claimRef.namespace
         || object.?spec.claimRef.name != oldObject.?spec.claimRef.name
         || object.?spec.claimRef.uid != oldObject.?spec.claimRef.uid)
         && (oldObject.?spec.claimRef.hasValue()
         || !(object.?spec.persistentVolumeReclaimPolicy.orValue("Retain") == "Retain"))
-        || (request.operation in ["CREATE", "UPDATE"]
-        && kind in ["volumegroupsnapshotcontents", "volumesnapshotcontents"])
+        || request.operation in ["CREATE", "UPDATE"]
+        && kind in ["volumegroupsnapshotcontents", "volumesnapshotcontents"]
         && !(object.?spec.deletionPolicy.orValue("Retain") == "Retain")
         && (oldObject == null
         || object.?spec.deletionPolicy != oldObject.?spec.deletionPolicy)
-        || (request.operation in ["UPDATE"]
-        && kind in ["pods/ephemeralcontainers"])
+        || request.operation in ["UPDATE"]
+        && kind in ["pods/ephemeralcontainers"]
         && ["alpha.cnpg.io/unrecoverable", "strimzi.io/delete-pod-and-pvc"].exists(key, !((request.resource.resource == "pods" ?
         object.?metadata.annotations.orValue({}) : (request.resource.resource == "cronjobs" ?
         object.?spec.jobTemplate.spec.orValue({}) :
@@ -819,9 +819,9 @@ admissionObjects:
         "pods" ? oldObject.?metadata.annotations.orValue({}) : (request.resource.resource == "cronjobs" ?
         oldObject.?spec.jobTemplate.spec.orValue({}) :
         oldObject.?spec.orValue({})).?template.metadata.annotations.orValue({}))[?key].orValue(""))))
-        || (request.operation in ["CREATE", "DELETE", "UPDATE"]
+        || request.operation in ["CREATE", "DELETE", "UPDATE"]
         && kind in ["databases"]
-        && request.resource.group in ["postgresql.cnpg.io"])
+        && request.resource.group in ["postgresql.cnpg.io"]
         && (object == null ? oldObject.?spec.databaseReclaimPolicy.orValue("") == "delete" : (object.?spec.ensure.orValue("") ==
         "absent"
         || object.?spec.databaseReclaimPolicy.orValue("") == "delete")
@@ -833,8 +833,8 @@ admissionObjects:
         && !((!(old.?kind.orValue("") == new.?kind.orValue(""))
         || !(old.?name.orValue("") == new.?name.orValue(""))
         || !(old.?uid.orValue("") == new.?uid.orValue(""))))))))))
-        || (request.operation in ["UPDATE"]
-        && kind in ["pods/ephemeralcontainers"])
+        || request.operation in ["UPDATE"]
+        && kind in ["pods/ephemeralcontainers"]
         && [(request.resource.resource == "cronjobs" ? object.?spec.jobTemplate.spec.template.spec.orValue({}) :
         (request.resource.resource == "podtemplates" ? object.?template.spec.orValue({}) : (request.resource.resource == "pods"
         ? object.?spec.orValue({}) : object.?spec.template.spec.orValue({}))))].exists(pod, (pod.?hostPID.orValue(false)
@@ -863,11 +863,11 @@ admissionObjects:
         object.?spec.orValue({})).?template.metadata.annotations.orValue({})[?note].orValue("") == (request.resource.resource ==
         "cronjobs" ? oldObject.?spec.jobTemplate.spec.orValue({}) :
         oldObject.?spec.orValue({})).?template.metadata.annotations.orValue({})[?note].orValue(""))))
-        || (request.operation in ["CREATE"]
-        && kind in ["persistentvolumes"])
+        || request.operation in ["CREATE"]
+        && kind in ["persistentvolumes"]
         && (object.?spec.hostPath.hasValue()
         || object.?spec.local.hasValue())
-        || (request.operation in ["CONNECT"])
+        || request.operation in ["CONNECT"]
         || (request.operation in ["CREATE"]
         && kind in ["certificatesigningrequests"]
         || request.operation in ["UPDATE"]
@@ -876,9 +876,9 @@ admissionObjects:
         && (!(oldObject == null)
         || ["kubernetes.io/kube-apiserver-client", "kubernetes.io/legacy-unknown"].exists(p,
         object.?spec.signerName.orValue("").startsWith(p)))
-        || (request.operation in ["UPDATE"]
+        || request.operation in ["UPDATE"]
         && kind in ["applications", "artifactgenerators", "buckets", "externalartifacts", "gitrepositories", "helmcharts",
-        "helmreleases", "helmrepositories", "kustomizations", "ocirepositories"])
+        "helmreleases", "helmrepositories", "kustomizations", "ocirepositories"]
         && ((request.resource.resource == "applications" ? !(oldObject.?spec.syncPolicy.automated.hasValue()
         && oldObject.?spec.syncPolicy.automated.enabled.orValue(true)) : oldObject.?spec.suspend.orValue(false))
         && !((request.resource.resource == "applications" ? !(object.?spec.syncPolicy.automated.hasValue()
@@ -887,8 +887,8 @@ admissionObjects:
         && !(oldObject.?metadata.annotations.orValue({})[?"argocd.argoproj.io/skip-reconcile"].orValue("") == "")
         && !(object.?metadata.annotations.orValue({})[?"argocd.argoproj.io/skip-reconcile"].orValue("") ==
         oldObject.?metadata.annotations.orValue({})[?"argocd.argoproj.io/skip-reconcile"].orValue("")))
-        || (request.operation in ["CREATE", "UPDATE"]
-        && kind in ["helmreleases", "kustomizations"])
+        || request.operation in ["CREATE", "UPDATE"]
+        && kind in ["helmreleases", "kustomizations"]
         && !(!(object.?spec.serviceAccountName.orValue("") == "")
         && !(object.?spec.kubeConfig.hasValue()))
         && (oldObject == null
@@ -906,8 +906,8 @@ admissionObjects:
         || oldObject.?spec.orValue({}).exists(field, !(field in ["healthCheckExprs", "healthChecks", "interval",
         "retryInterval", "suspend", "timeout", "wait"])
         && !(object.?spec.orValue({})[?field].orValue("") == oldObject.?spec.orValue({})[?field].orValue(""))))))
-        || (request.operation in ["CREATE", "UPDATE"]
-        && kind in ["applications", "applicationsets"])
+        || request.operation in ["CREATE", "UPDATE"]
+        && kind in ["applications", "applicationsets"]
         && (oldObject == null
         || (object.?metadata.finalizers.orValue([]).exists(finalizer, ["resources-finalizer.argocd.argoproj.io",
         "pre-delete-finalizer.argocd.argoproj.io", "post-delete-finalizer.argocd.argoproj.io"].exists(p,
@@ -986,16 +986,16 @@ admissionObjects:
         && !(sync.?revisions.orValue([]) == object.?status.sync.revisions.orValue([]))
         || sync.?syncOptions.orValue([]).exists(option, !(option in object.?spec.syncPolicy.syncOptions.orValue([]))))))) :
         object.?spec != oldObject.?spec))
-        || (request.operation in ["CREATE", "UPDATE"]
+        || request.operation in ["CREATE", "UPDATE"]
         && kind in ["artifactgenerators", "buckets", "externalartifacts", "gitrepositories", "helmcharts", "helmrepositories",
-        "ocirepositories"])
+        "ocirepositories"]
         && (oldObject == null
         || (object.?spec.orValue({}).exists(field, !(field in ["interval", "retryInterval", "suspend", "timeout"])
         && !(object.?spec.orValue({})[?field].orValue("") == oldObject.?spec.orValue({})[?field].orValue("")))
         || oldObject.?spec.orValue({}).exists(field, !(field in ["interval", "retryInterval", "suspend", "timeout"])
         && !(object.?spec.orValue({})[?field].orValue("") == oldObject.?spec.orValue({})[?field].orValue("")))))
-        || (request.operation in ["UPDATE"]
-        && kind in ["pods/ephemeralcontainers"])
+        || request.operation in ["UPDATE"]
+        && kind in ["pods/ephemeralcontainers"]
         && (oldObject == null
         || !((request.resource.resource == "cronjobs" ? object.?spec.jobTemplate.spec.template.spec.orValue({}) :
         (request.resource.resource == "podtemplates" ? object.?template.spec.orValue({}) : (request.resource.resource == "pods"
@@ -1010,25 +1010,25 @@ admissionObjects:
         object.?spec.orValue({})).?template.metadata.annotations.orValue({})[?note].orValue("") == (request.resource.resource ==
         "cronjobs" ? oldObject.?spec.jobTemplate.spec.orValue({}) :
         oldObject.?spec.orValue({})).?template.metadata.annotations.orValue({})[?note].orValue(""))))
-        && [(request.resource.resource == "cronjobs" ? object.?spec.jobTemplate.spec.template.spec.orValue({}) :
+        && ([((request.resource.resource == "cronjobs" ? object.?spec.jobTemplate.spec.template.spec.orValue({}) :
         (request.resource.resource == "podtemplates" ? object.?template.spec.orValue({}) : (request.resource.resource == "pods"
         ? object.?spec.orValue({}) :
-        object.?spec.template.spec.orValue({})))).?serviceAccountName.orValue("default")].exists(name, name != ""
+        object.?spec.template.spec.orValue({})))).?serviceAccountName.orValue("default"))].exists(name, name != ""
         && request.userInfo.?username.orValue("") != "system:serviceaccount:" + request.?namespace.orValue("") + ":" + name
-        && ((request.?namespace.orValue("") in ["agents"]
+        && (((request.?namespace.orValue("") in ["agents"]
         || request.?namespace.orValue("") + "/" + name in ["countersign/countersign-operator"])
         || request.?namespace.orValue("") == "kube-system"
         && (name.endsWith("-controller")
         || name in ["bootstrap-signer", "cloud-provider", "generic-garbage-collector", "horizontal-pod-autoscaler",
         "kube-apiserver-serving-clustertrustbundle-publisher", "legacy-service-account-token-cleaner",
         "persistent-volume-binder", "pod-garbage-collector", "podcertificaterequestcleaner", "root-ca-cert-publisher",
-        "storage-version-garbage-collector", "token-cleaner"])
+        "storage-version-garbage-collector", "token-cleaner"]))
         || ["persistentvolumeclaims", "namespaces"].exists(what, [authorizer.serviceAccount(request.?namespace.orValue(""),
-        name).group("").resource(what).namespace(request.?namespace.orValue("")).check("delete")].exists(it, it.allowed()
-        || it.errored()))))
-        || (request.operation in ["CREATE", "UPDATE"]
+        name).group("").resource(what).namespace(request.?namespace.orValue("")).check("delete")] .exists(it, it.allowed()
+        || it.errored())))))
+        || request.operation in ["CREATE", "UPDATE"]
         && kind in ["cronworkflows", "helmreleases", "kustomizations", "pipelineruns", "rollouts", "scaledjobs", "services",
-        "sparkapplications", "taskruns", "workflows"])
+        "sparkapplications", "taskruns", "workflows"]
         && (request.resource.resource in ["helmreleases", "kustomizations"] ? !(object.?spec.serviceAccountName.orValue("") ==
         "")
         && !(object.?spec.kubeConfig.hasValue())
@@ -1049,7 +1049,7 @@ admissionObjects:
         && !(object.?spec.orValue({})[?field].orValue("") == oldObject.?spec.orValue({})[?field].orValue("")))))) : (oldObject
         == null
         || object.?spec != oldObject.?spec))
-        && [(request.resource.resource in ["sparkapplications"] ? (object.?spec.driver.serviceAccount.orValue("") == "" ?
+        && ([((request.resource.resource in ["sparkapplications"] ? (object.?spec.driver.serviceAccount.orValue("") == "" ?
         "default" : object.?spec.driver.serviceAccount.orValue("")) : (request.resource.resource in ["scaledjobs"] ?
         (object.?spec.jobTargetRef.template.spec.serviceAccountName.orValue("") == "" ?
         (object.?spec.jobTargetRef.template.spec.serviceAccount.orValue("") == "" ? "default" :
@@ -1063,19 +1063,19 @@ admissionObjects:
         object.?spec.taskRunTemplate.serviceAccountName.orValue("")) : (request.resource.resource in ["cronworkflows"] ?
         (object.?spec.workflowSpec.serviceAccountName.orValue("") == "" ? "default" :
         object.?spec.workflowSpec.serviceAccountName.orValue("")) : (object.?spec.serviceAccountName.orValue("") == "" ?
-        "default" : object.?spec.serviceAccountName.orValue("")))))))].exists(name, name != ""
+        "default" : object.?spec.serviceAccountName.orValue(""))))))))].exists(name, name != ""
         && request.userInfo.?username.orValue("") != "system:serviceaccount:" + request.?namespace.orValue("") + ":" + name
-        && ((request.?namespace.orValue("") in ["agents"]
+        && (((request.?namespace.orValue("") in ["agents"]
         || request.?namespace.orValue("") + "/" + name in ["countersign/countersign-operator"])
         || request.?namespace.orValue("") == "kube-system"
         && (name.endsWith("-controller")
         || name in ["bootstrap-signer", "cloud-provider", "generic-garbage-collector", "horizontal-pod-autoscaler",
         "kube-apiserver-serving-clustertrustbundle-publisher", "legacy-service-account-token-cleaner",
         "persistent-volume-binder", "pod-garbage-collector", "podcertificaterequestcleaner", "root-ca-cert-publisher",
-        "storage-version-garbage-collector", "token-cleaner"])
+        "storage-version-garbage-collector", "token-cleaner"]))
         || ["persistentvolumeclaims", "namespaces"].exists(what, [authorizer.serviceAccount(request.?namespace.orValue(""),
-        name).group("").resource(what).namespace(request.?namespace.orValue("")).check("delete")].exists(it, it.allowed()
-        || it.errored()))))
+        name).group("").resource(what).namespace(request.?namespace.orValue("")).check("delete")] .exists(it, it.allowed()
+        || it.errored())))))
         || (request.operation in ["UPDATE"]
         && kind in ["cronworkflows", "customresourcedefinitions", "persistentvolumeclaims", "persistentvolumes", "pipelineruns",
         "rollouts", "scaledjobs", "scaledobjects", "services", "sparkapplications", "taskruns", "volumegroupsnapshotcontents",
@@ -1108,7 +1108,7 @@ admissionObjects:
         "storagemigration.k8s.io", "v1"])
         && !(((new.?apiVersion.orValue("").split("/")[0] + "/") + new.?kind.orValue("").lowerAscii()) in
         ["argoproj.io/workflow", "batch/job", "tekton.dev/pipelinerun", "tekton.dev/taskrun", "v1/pod"]))))
-        || (request.operation in ["UPDATE"]
+        || request.operation in ["UPDATE"]
         && kind in ["applications", "applicationsets", "cassandradatacenters", "cephblockpools", "cephclusters",
         "cephfilesystems", "cephobjectstores", "clickhouseinstallations", "clusters", "cronworkflows",
         "customresourcedefinitions", "databases", "elasticsearches", "gateways", "grpcroutes", "helmreleases", "httproutes",
@@ -1119,7 +1119,7 @@ admissionObjects:
         "redisreplications", "rollouts", "scaledjobs", "scaledobjects", "scyllaclusters", "services", "sparkapplications",
         "superstreams", "taskruns", "tcproutes", "tenants", "tidbclusters", "tlsroutes", "udproutes", "vitessclusters",
         "volumegroupsnapshotcontents", "volumes", "volumesnapshotcontents", "volumesnapshots", "workflows"]
-        && !(request.resource.group + "/" + kind in ["postgresql.cnpg.io/databases"]))
+        && !(request.resource.group + "/" + kind in ["postgresql.cnpg.io/databases"])
         && ((["app.kubernetes.io/instance", "argocd.argoproj.io/instance", "cleanup.kyverno.io/ttl",
         "kustomize.toolkit.fluxcd.io/force"].exists(key, key in object.?metadata.labels.orValue({})
         && !(key in oldObject.?metadata.labels.orValue({})
@@ -1159,7 +1159,7 @@ admissionObjects:
         "scyllaclusters.scylla.scylladb.com", "superstreams.rabbitmq.com", "tenants.capsule.clastix.io", "tenants.minio.min.io",
         "tidbclusters.pingcap.com", "vitessclusters.planetscale.com", "volumes.longhorn.io"])
         || (oldObject.?metadata.uid.orValue("") in [])
-        || (!(oldObject.?spec.persistentVolumeClaimRetentionPolicy.whenDeleted.orValue("Retain") == "Retain"))))
+        || oldObject.?spec.persistentVolumeClaimRetentionPolicy.whenDeleted.orValue("Retain") != "Retain"))
   - name: agents-escalation.kube-countersign.dev
     clientConfig:
       service:
@@ -1247,24 +1247,24 @@ admissionObjects:
         ((request.userInfo.?username.orValue("").startsWith("system:serviceaccount:")
         && request.userInfo.?username.orValue("").split(":")[2] in ["agents"]))
         && [request.resource.resource + (has(request.subResource) ? "/" + request.subResource : "")].exists(kind,
-        (request.operation in ["UPDATE"])
+        request.operation in ["UPDATE"]
         && object.?metadata.ownerReferences.orValue([]).exists(new, (oldObject == null
         || !(oldObject.?metadata.ownerReferences.orValue([]).exists(old, old.?apiVersion.orValue("") ==
         new.?apiVersion.orValue("")
         && !((!(old.?kind.orValue("") == new.?kind.orValue(""))
         || !(old.?name.orValue("") == new.?name.orValue(""))
         || !(old.?uid.orValue("") == new.?uid.orValue(""))))))))
-        || (kind in ["statefulsets"])
+        || kind in ["statefulsets"]
         && object.?spec.volumeClaimTemplates.orValue([]).exists(claim, claim.?metadata.ownerReferences.hasValue())
         && (oldObject == null
         || object.?spec.volumeClaimTemplates != oldObject.?spec.volumeClaimTemplates)
-        || (request.operation in ["UPDATE"])
+        || request.operation in ["UPDATE"]
         && oldObject.?metadata.finalizers.orValue([]).exists(old, (old == "orphan"
         || request.resource.resource in ["customresourcedefinitions", "namespaces", "persistentvolumeclaims",
         "persistentvolumes"])
         && !(old in object.?metadata.finalizers.orValue([])))
-        || (request.operation in ["UPDATE"]
-        && kind in ["statefulsets"])
+        || request.operation in ["UPDATE"]
+        && kind in ["statefulsets"]
         && (!(object.?spec.persistentVolumeClaimRetentionPolicy.whenDeleted.orValue("Retain") == "Retain")
         && (oldObject == null
         || object.?spec.persistentVolumeClaimRetentionPolicy.whenDeleted !=
@@ -1273,14 +1273,14 @@ admissionObjects:
         && (oldObject == null
         || object.?spec.persistentVolumeClaimRetentionPolicy.whenScaled !=
         oldObject.?spec.persistentVolumeClaimRetentionPolicy.whenScaled))
-        || (request.operation in ["UPDATE"]
-        && kind in ["statefulsets"])
+        || request.operation in ["UPDATE"]
+        && kind in ["statefulsets"]
         && !(object.?spec.persistentVolumeClaimRetentionPolicy.whenScaled.orValue("Retain") == "Retain")
         && (oldObject.?spec.ordinals.start.orValue(0) < object.?spec.ordinals.start.orValue(0)
         || (object.?spec.ordinals.start.orValue(0) + object.?spec.replicas.orValue(1)) <
         (oldObject.?spec.ordinals.start.orValue(0) + oldObject.?spec.replicas.orValue(1)))
-        || (kind in ["cronjobs", "daemonsets", "deployments", "jobs", "pods", "podtemplates", "replicasets",
-        "replicationcontrollers", "statefulsets"])
+        || kind in ["cronjobs", "daemonsets", "deployments", "jobs", "pods", "podtemplates", "replicasets",
+        "replicationcontrollers", "statefulsets"]
         && ["alpha.cnpg.io/unrecoverable", "strimzi.io/delete-pod-and-pvc"].exists(key, !((request.resource.resource == "pods" ?
         object.?metadata.annotations.orValue({}) : (request.resource.resource == "cronjobs" ?
         object.?spec.jobTemplate.spec.orValue({}) :
@@ -1292,8 +1292,8 @@ admissionObjects:
         "pods" ? oldObject.?metadata.annotations.orValue({}) : (request.resource.resource == "cronjobs" ?
         oldObject.?spec.jobTemplate.spec.orValue({}) :
         oldObject.?spec.orValue({})).?template.metadata.annotations.orValue({}))[?key].orValue(""))))
-        || (kind in ["cronjobs", "daemonsets", "deployments", "jobs", "pods", "podtemplates", "replicasets",
-        "replicationcontrollers", "statefulsets"])
+        || kind in ["cronjobs", "daemonsets", "deployments", "jobs", "pods", "podtemplates", "replicasets",
+        "replicationcontrollers", "statefulsets"]
         && [(request.resource.resource == "cronjobs" ? object.?spec.jobTemplate.spec.template.spec.orValue({}) :
         (request.resource.resource == "podtemplates" ? object.?template.spec.orValue({}) : (request.resource.resource == "pods"
         ? object.?spec.orValue({}) : object.?spec.template.spec.orValue({}))))].exists(pod, (pod.?hostPID.orValue(false)
@@ -1322,14 +1322,14 @@ admissionObjects:
         object.?spec.orValue({})).?template.metadata.annotations.orValue({})[?note].orValue("") == (request.resource.resource ==
         "cronjobs" ? oldObject.?spec.jobTemplate.spec.orValue({}) :
         oldObject.?spec.orValue({})).?template.metadata.annotations.orValue({})[?note].orValue(""))))
-        || (kind in ["namespaces"])
+        || kind in ["namespaces"]
         && (oldObject == null ? object.?metadata.labels.orValue({})[?"pod-security.kubernetes.io/enforce"].orValue("") ==
         "privileged" : (["pod-security.kubernetes.io/enforce", "pod-security.kubernetes.io/enforce-version"].exists(key, key in
         oldObject.?metadata.labels.orValue({}))
         || object.?metadata.labels.orValue({})[?"pod-security.kubernetes.io/enforce"].orValue("") == "privileged")
         && ["pod-security.kubernetes.io/enforce", "pod-security.kubernetes.io/enforce-version"].exists(key,
         !(oldObject.?metadata.labels.orValue({})[?key].orValue("") == object.?metadata.labels.orValue({})[?key].orValue(""))))
-        || (kind in ["clusterroles", "roles"])
+        || kind in ["clusterroles", "roles"]
         && !(object.?rules.orValue(null) == null)
         && ((oldObject == null
         || object.?rules != oldObject.?rules)
@@ -1337,8 +1337,8 @@ admissionObjects:
         "kube-countersign.dev/agent"].exists(p, key.startsWith(p)))
         && !(key in oldObject.?metadata.labels.orValue({})
         && object.?metadata.labels.orValue({})[?key].orValue("") == oldObject.?metadata.labels.orValue({})[?key].orValue(""))))
-        && object.rules.exists(rule, rule.?verbs.orValue([]).exists(verb, verb.startsWith("impersonate"))
-        || " namespaces,nodes,persistentvolumeclaims,persistentvolumes,services
+        && (object.rules.exists(rule, rule.?verbs.orValue([]).exists(verb, verb.startsWith("impersonate"))
+        || (" namespaces,nodes,persistentvolumeclaims,persistentvolumes,services
         create,delete,deletecollection,patch,update;apiextensions.k8s.io customresourcedefinitions
         create,delete,deletecollection,patch,update;apps daemonsets,deployments,statefulsets
         create,delete,deletecollection,patch,update;batch cronjobs create,delete,deletecollection,patch,update;networking.k8s.io
@@ -1417,9 +1417,9 @@ admissionObjects:
         && rule.?resources.orValue([]).exists(one, one == "*"
         || one in right.split(" ")[1].split(","))
         && rule.?verbs.orValue([]).exists(one, one == "*"
-        || one in right.split(" ")[2].split(",")))
-        || request.?namespace.orValue("") in ["", "countersign", "kube-system"]
-        && " */token,secrets,serviceaccounts/token create; pods,replicationcontrollers create,patch,update;apps
+        || one in right.split(" ")[2].split(","))))
+        || (request.?namespace.orValue("") in ["", "countersign", "kube-system"])
+        && (" */token,secrets,serviceaccounts/token create; pods,replicationcontrollers create,patch,update;apps
         daemonsets,deployments,replicasets,statefulsets create,patch,update;batch cronjobs,jobs create,patch,update;argoproj.io
         cronworkflows,rollouts,workflows create,patch,update;helm.toolkit.fluxcd.io helmreleases create,patch,update;keda.sh
         scaledjobs create,patch,update;kustomize.toolkit.fluxcd.io kustomizations create,patch,update;serving.knative.dev
@@ -1430,8 +1430,8 @@ admissionObjects:
         && rule.?resources.orValue([]).exists(one, one == "*"
         || one in right.split(" ")[1].split(","))
         && rule.?verbs.orValue([]).exists(one, one == "*"
-        || one in right.split(" ")[2].split(","))))
-        || (kind in ["clusterroles", "roles"])
+        || one in right.split(" ")[2].split(","))))))
+        || kind in ["clusterroles", "roles"]
         && (object.?aggregationRule.hasValue()
         && (oldObject == null
         || object.?aggregationRule != oldObject.?aggregationRule)
@@ -1439,10 +1439,10 @@ admissionObjects:
         key.startsWith(p))
         && (oldObject == null
         || !(key in oldObject.?metadata.labels.orValue({})))))
-        || (kind in ["clusterrolebindings", "rolebindings"])
+        || kind in ["clusterrolebindings", "rolebindings"]
         && object.?subjects.orValue([]).exists(one, (oldObject == null
         || !(one in oldObject.?subjects.orValue([]))))
-        && (object.roleRef.kind == "ClusterRole" ? object.roleRef.name in ["admin", "cluster-admin", "countersign-agent",
+        && (object.roleRef.kind == "ClusterRole" ? (object.roleRef.name in ["admin", "cluster-admin", "countersign-agent",
         "countersign-agent-builtin", "countersign-operator", "countersign-undo", "countersign-undo-namespace", "edit",
         "system:aggregate-to-edit", "system:controller:clusterrole-aggregation-controller",
         "system:controller:cronjob-controller", "system:controller:daemon-set-controller",
@@ -1451,9 +1451,9 @@ admissionObjects:
         "system:controller:horizontal-pod-autoscaler", "system:controller:namespace-controller",
         "system:controller:persistent-volume-binder", "system:controller:pvc-protection-controller",
         "system:controller:service-controller", "system:controller:statefulset-controller", "system:node",
-        "system:persistent-volume-provisioner", "system:volume-scheduler"]
-        || request.?namespace.orValue("") in ["", "countersign", "kube-system"]
-        && object.roleRef.name in ["countersign-agent-owner", "countersign-agent-secrets", "countersign-break-glass",
+        "system:persistent-volume-provisioner", "system:volume-scheduler"])
+        || (request.?namespace.orValue("") in ["", "countersign", "kube-system"])
+        && (object.roleRef.name in ["countersign-agent-owner", "countersign-agent-secrets", "countersign-break-glass",
         "countersign-history", "system:certificates.k8s.io:certificatesigningrequests:nodeclient",
         "system:certificates.k8s.io:kube-apiserver-client-approver",
         "system:certificates.k8s.io:kube-apiserver-client-kubelet-approver",
@@ -1463,9 +1463,9 @@ admissionObjects:
         "system:controller:replicaset-controller", "system:controller:replication-controller",
         "system:controller:route-controller", "system:controller:ttl-controller",
         "system:controller:volumeattributesclass-protection-controller", "system:kube-controller-manager",
-        "system:kubelet-api-admin", "system:node-problem-detector"] : (request.?namespace.orValue("") in []
+        "system:kubelet-api-admin", "system:node-problem-detector"]) : (request.?namespace.orValue("") in []
         || request.?namespace.orValue("") + "/" + object.roleRef.name in ["countersign/countersign-operator"]))
-        || (kind in ["rolebindings", "roles"])
+        || kind in ["rolebindings", "roles"]
         && (!(object.?rules.orValue(null) == null)
         && ((oldObject == null
         || object.?rules != oldObject.?rules)
@@ -1475,15 +1475,15 @@ admissionObjects:
         && object.?metadata.labels.orValue({})[?key].orValue("") == oldObject.?metadata.labels.orValue({})[?key].orValue(""))))
         || object.?subjects.orValue([]).exists(one, (oldObject == null
         || !(one in oldObject.?subjects.orValue([])))))
-        && (has(object.roleRef) ? (object.roleRef.kind == "ClusterRole" ? object.roleRef.name in ["admin", "cluster-admin",
+        && (has(object.roleRef) ? (object.roleRef.kind == "ClusterRole" ? (object.roleRef.name in ["admin", "cluster-admin",
         "countersign-agent", "countersign-agent-builtin", "countersign-undo", "countersign-undo-namespace", "edit",
         "system:aggregate-to-edit", "system:controller:cronjob-controller", "system:controller:daemon-set-controller",
         "system:controller:deployment-controller", "system:controller:generic-garbage-collector",
         "system:controller:job-controller", "system:controller:persistent-volume-binder",
         "system:controller:replicaset-controller", "system:controller:replication-controller",
-        "system:controller:statefulset-controller", "system:node"] : (request.?namespace.orValue("") in []
+        "system:controller:statefulset-controller", "system:node"]) : (request.?namespace.orValue("") in []
         || request.?namespace.orValue("") + "/" + object.roleRef.name in [])) : object.rules.exists(rule,
-        rule.?verbs.orValue([]).exists(verb, verb in ["create", "update", "patch", "delete", "deletecollection", "*"])
+        (rule.?verbs.orValue([]).exists(verb, verb in ["create", "update", "patch", "delete", "deletecollection", "*"])
         && " pods create; podtemplates,replicationcontrollers create,patch,update;apps
         controllerrevisions,daemonsets,deployments,replicasets,statefulsets create,patch,update;batch cronjobs,jobs
         create,patch,update;argoproj.io cronworkflows,rollouts,workflows create,patch,update;helm.toolkit.fluxcd.io helmreleases
@@ -1495,8 +1495,8 @@ admissionObjects:
         && rule.?resources.orValue([]).exists(one, one == "*"
         || one in right.split(" ")[1].split(","))
         && rule.?verbs.orValue([]).exists(one, one == "*"
-        || one in right.split(" ")[2].split(",")))))
-        || (kind in ["clusterrolebindings", "clusterroles"])
+        || one in right.split(" ")[2].split(","))))))
+        || kind in ["clusterrolebindings", "clusterroles"]
         && (!(object.?rules.orValue(null) == null)
         && ((oldObject == null
         || object.?rules != oldObject.?rules)
@@ -1506,7 +1506,7 @@ admissionObjects:
         && object.?metadata.labels.orValue({})[?key].orValue("") == oldObject.?metadata.labels.orValue({})[?key].orValue(""))))
         || object.?subjects.orValue([]).exists(one, (oldObject == null
         || !(one in oldObject.?subjects.orValue([])))))
-        && (has(object.roleRef) ? (object.roleRef.kind == "ClusterRole" ? object.roleRef.name in ["admin", "cluster-admin",
+        && (has(object.roleRef) ? (object.roleRef.kind == "ClusterRole" ? (object.roleRef.name in ["admin", "cluster-admin",
         "countersign-agent", "countersign-agent-builtin", "countersign-agent-owner", "countersign-agent-requests",
         "countersign-agent-secrets", "countersign-break-glass", "countersign-history", "countersign-operator",
         "countersign-reviewer", "countersign-suspend", "countersign-undo", "countersign-undo-namespace", "countersign-webhook",
@@ -1534,12 +1534,12 @@ admissionObjects:
         "system:controller:volumeattributesclass-protection-controller", "system:kube-controller-manager",
         "system:kube-scheduler", "system:kubelet-api-admin", "system:node", "system:node-bootstrapper",
         "system:node-problem-detector", "system:node-proxier", "system:persistent-volume-provisioner",
-        "system:volume-scheduler"] : (request.?namespace.orValue("") in []
+        "system:volume-scheduler"]) : (request.?namespace.orValue("") in []
         || request.?namespace.orValue("") + "/" + object.roleRef.name in [])) : object.rules.exists(rule,
-        rule.?verbs.orValue([]).exists(verb, verb in ["create", "update", "patch", "delete", "deletecollection", "*"])))
-        || (kind in ["controllerrevisions"])
-        || (kind in ["cronjobs", "daemonsets", "deployments", "jobs", "pods", "podtemplates", "replicasets",
-        "replicationcontrollers", "statefulsets"])
+        (rule.?verbs.orValue([]).exists(verb, verb in ["create", "update", "patch", "delete", "deletecollection", "*"]))))
+        || kind in ["controllerrevisions"]
+        || kind in ["cronjobs", "daemonsets", "deployments", "jobs", "pods", "podtemplates", "replicasets",
+        "replicationcontrollers", "statefulsets"]
         && (oldObject == null
         || !((request.resource.resource == "cronjobs" ? object.?spec.jobTemplate.spec.template.spec.orValue({}) :
         (request.resource.resource == "podtemplates" ? object.?template.spec.orValue({}) : (request.resource.resource == "pods"
@@ -1554,22 +1554,22 @@ admissionObjects:
         object.?spec.orValue({})).?template.metadata.annotations.orValue({})[?note].orValue("") == (request.resource.resource ==
         "cronjobs" ? oldObject.?spec.jobTemplate.spec.orValue({}) :
         oldObject.?spec.orValue({})).?template.metadata.annotations.orValue({})[?note].orValue(""))))
-        && [(request.resource.resource == "cronjobs" ? object.?spec.jobTemplate.spec.template.spec.orValue({}) :
+        && ([((request.resource.resource == "cronjobs" ? object.?spec.jobTemplate.spec.template.spec.orValue({}) :
         (request.resource.resource == "podtemplates" ? object.?template.spec.orValue({}) : (request.resource.resource == "pods"
         ? object.?spec.orValue({}) :
-        object.?spec.template.spec.orValue({})))).?serviceAccountName.orValue("default")].exists(name, name != ""
+        object.?spec.template.spec.orValue({})))).?serviceAccountName.orValue("default"))].exists(name, name != ""
         && request.userInfo.?username.orValue("") != "system:serviceaccount:" + request.?namespace.orValue("") + ":" + name
-        && ((request.?namespace.orValue("") in ["agents"]
+        && (((request.?namespace.orValue("") in ["agents"]
         || request.?namespace.orValue("") + "/" + name in ["countersign/countersign-operator"])
         || request.?namespace.orValue("") == "kube-system"
         && (name.endsWith("-controller")
         || name in ["bootstrap-signer", "cloud-provider", "generic-garbage-collector", "horizontal-pod-autoscaler",
         "kube-apiserver-serving-clustertrustbundle-publisher", "legacy-service-account-token-cleaner",
         "persistent-volume-binder", "pod-garbage-collector", "podcertificaterequestcleaner", "root-ca-cert-publisher",
-        "storage-version-garbage-collector", "token-cleaner"])
+        "storage-version-garbage-collector", "token-cleaner"]))
         || ["persistentvolumeclaims", "namespaces"].exists(what, [authorizer.serviceAccount(request.?namespace.orValue(""),
-        name).group("").resource(what).namespace(request.?namespace.orValue("")).check("delete")].exists(it, it.allowed()
-        || it.errored()))))
+        name).group("").resource(what).namespace(request.?namespace.orValue("")).check("delete")] .exists(it, it.allowed()
+        || it.errored())))))
         || (request.operation in ["UPDATE"]
         || kind in ["cronjobs", "daemonsets", "deployments", "deviceclasses", "ingressclasses", "ingresses", "nodes",
         "priorityclasses", "runtimeclasses", "services", "statefulsets", "storageclasses", "volumeattributesclasses"])
@@ -1591,7 +1591,7 @@ admissionObjects:
         "storagemigration.k8s.io", "v1"])
         && !(((new.?apiVersion.orValue("").split("/")[0] + "/") + new.?kind.orValue("").lowerAscii()) in
         ["argoproj.io/workflow", "batch/job", "tekton.dev/pipelinerun", "tekton.dev/taskrun", "v1/pod"]))))
-        || (request.operation in ["UPDATE"])
+        || request.operation in ["UPDATE"]
         && ((["app.kubernetes.io/instance", "argocd.argoproj.io/instance", "cleanup.kyverno.io/ttl",
         "kustomize.toolkit.fluxcd.io/force"].exists(key, key in object.?metadata.labels.orValue({})
         && !(key in oldObject.?metadata.labels.orValue({})
@@ -1631,7 +1631,7 @@ admissionObjects:
         "scyllaclusters.scylla.scylladb.com", "superstreams.rabbitmq.com", "tenants.capsule.clastix.io", "tenants.minio.min.io",
         "tidbclusters.pingcap.com", "vitessclusters.planetscale.com", "volumes.longhorn.io"])
         || (oldObject.?metadata.uid.orValue("") in [])
-        || (!(oldObject.?spec.persistentVolumeClaimRetentionPolicy.whenDeleted.orValue("Retain") == "Retain"))))
+        || oldObject.?spec.persistentVolumeClaimRetentionPolicy.whenDeleted.orValue("Retain") != "Retain"))
   - name: agents-credentials.kube-countersign.dev
     clientConfig:
       service:
@@ -1678,7 +1678,7 @@ admissionObjects:
         ((request.userInfo.?username.orValue("").startsWith("system:serviceaccount:")
         && request.userInfo.?username.orValue("").split(":")[2] in ["agents"]))
         && [request.resource.resource + (has(request.subResource) ? "/" + request.subResource : "")].exists(kind,
-        (request.operation in ["CONNECT"])
+        request.operation in ["CONNECT"]
         && request.?namespace.orValue("") == "kube-system"
         && ["etcd-", "kube-apiserver-", "kube-controller-manager-", "kube-scheduler-"].exists(p,
         request.?name.orValue("").startsWith(p))
@@ -1703,36 +1703,25 @@ admissionObjects:
         "storage-version-garbage-collector", "storage-version-migrator-controller", "taint-eviction-controller",
         "token-cleaner", "ttl-after-finished-controller", "ttl-controller", "validatingadmissionpolicy-status-controller",
         "volumeattributesclass-protection-controller"]
-        || (request.operation in ["CREATE", "UPDATE"]
-        && kind in ["secrets"])
+        || request.operation in ["CREATE", "UPDATE"]
+        && kind in ["secrets"]
         && request.?namespace.orValue("") == "kube-system"
         && object.?type.orValue("") == "bootstrap.kubernetes.io/token"
-        || (request.operation in ["CREATE", "DELETE", "UPDATE"]
-        && kind in ["configmaps"])
+        || request.operation in ["CREATE", "DELETE", "UPDATE"]
+        && kind in ["configmaps"]
         && request.?namespace.orValue("") == "kube-system"
         && (oldObject == null ? object : oldObject).?metadata.name.orValue("") in ["aws-auth",
         "extension-apiserver-authentication"]
-        || (request.operation in ["UPDATE"]
-        && kind in ["secrets"])
+        || request.operation in ["UPDATE"]
+        && kind in ["secrets"]
         && object.?type.orValue("") == "kubernetes.io/service-account-token"
         && !(object.?metadata.annotations.orValue({})[?"kubernetes.io/service-account.name"].orValue("") ==
         oldObject.?metadata.annotations.orValue({})[?"kubernetes.io/service-account.name"].orValue(""))
-        || (request.operation in ["CREATE", "UPDATE"]
-        && kind in ["secrets"])
+        || request.operation in ["CREATE", "UPDATE"]
+        && kind in ["secrets"]
         && object.?type.orValue("") == "kubernetes.io/service-account-token"
-        && [object.?metadata.annotations.orValue({})[?"kubernetes.io/service-account.name"].orValue("")].exists(name, name != ""
-        && request.userInfo.?username.orValue("") != "system:serviceaccount:" + request.?namespace.orValue("") + ":" + name
-        && ((request.?namespace.orValue("") in ["agents"]
-        || request.?namespace.orValue("") + "/" + name in ["countersign/countersign-operator"])
-        || request.?namespace.orValue("") == "kube-system"
-        && (name.endsWith("-controller")
-        || name in ["bootstrap-signer", "cloud-provider", "generic-garbage-collector", "horizontal-pod-autoscaler",
-        "kube-apiserver-serving-clustertrustbundle-publisher", "legacy-service-account-token-cleaner",
-        "persistent-volume-binder", "pod-garbage-collector", "podcertificaterequestcleaner", "root-ca-cert-publisher",
-        "storage-version-garbage-collector", "token-cleaner"])))
-        || (request.operation in ["CREATE"]
-        && kind in ["serviceaccounts/token"])
-        && [request.?name.orValue("")].exists(name, name != ""
+        && ([(object.?metadata.annotations.orValue({})[?"kubernetes.io/service-account.name"].orValue(""))].exists(name, name !=
+        ""
         && request.userInfo.?username.orValue("") != "system:serviceaccount:" + request.?namespace.orValue("") + ":" + name
         && ((request.?namespace.orValue("") in ["agents"]
         || request.?namespace.orValue("") + "/" + name in ["countersign/countersign-operator"])
@@ -1742,6 +1731,18 @@ admissionObjects:
         "kube-apiserver-serving-clustertrustbundle-publisher", "legacy-service-account-token-cleaner",
         "persistent-volume-binder", "pod-garbage-collector", "podcertificaterequestcleaner", "root-ca-cert-publisher",
         "storage-version-garbage-collector", "token-cleaner"]))))
+        || request.operation in ["CREATE"]
+        && kind in ["serviceaccounts/token"]
+        && ([(request.?name.orValue(""))].exists(name, name != ""
+        && request.userInfo.?username.orValue("") != "system:serviceaccount:" + request.?namespace.orValue("") + ":" + name
+        && ((request.?namespace.orValue("") in ["agents"]
+        || request.?namespace.orValue("") + "/" + name in ["countersign/countersign-operator"])
+        || request.?namespace.orValue("") == "kube-system"
+        && (name.endsWith("-controller")
+        || name in ["bootstrap-signer", "cloud-provider", "generic-garbage-collector", "horizontal-pod-autoscaler",
+        "kube-apiserver-serving-clustertrustbundle-publisher", "legacy-service-account-token-cleaner",
+        "persistent-volume-binder", "pod-garbage-collector", "podcertificaterequestcleaner", "root-ca-cert-publisher",
+        "storage-version-garbage-collector", "token-cleaner"])))))
   - name: own.kube-countersign.dev
     clientConfig:
       service:
@@ -1771,7 +1772,7 @@ admissionObjects:
     matchConditions:
     - name: not-a-built-in-controller
       expression: >-
-        !((request.userInfo.?username.orValue("") in ["system:kube-controller-manager"]
+        !(request.userInfo.?username.orValue("") in ["system:kube-controller-manager"]
         || request.userInfo.?username.orValue("").startsWith("system:serviceaccount:kube-system:")
         && request.userInfo.?username.orValue("").substring(34) in ["attachdetach-controller", "bootstrap-signer",
         "certificate-controller", "cloud-node-controller", "cloud-provider", "clusterrole-aggregation-controller",
@@ -1786,39 +1787,39 @@ admissionObjects:
         "selinux-warning-controller", "service-account-controller", "service-cidrs-controller", "service-controller",
         "statefulset-controller", "storage-version-garbage-collector", "storage-version-migrator-controller",
         "taint-eviction-controller", "token-cleaner", "ttl-after-finished-controller", "ttl-controller",
-        "validatingadmissionpolicy-status-controller", "volumeattributesclass-protection-controller"]))
+        "validatingadmissionpolicy-status-controller", "volumeattributesclass-protection-controller"])
     - name: a-change-that-matters
       expression: >-
-        (request.operation in ["CREATE"])
-        || ((request.operation in ["UPDATE"])
-        && (((!(has(object.spec)
-        && has(oldObject.spec)))
-        || (object.spec != oldObject.spec))
-        || (((oldObject.?status.suspension.id.orValue("") != "")
-        && (oldObject.?status.suspension.id.orValue("") !=
-        oldObject.metadata.?annotations[?"suspension.kube-countersign.dev/resumed"].orValue("")))
-        && (object.metadata.?annotations[?"suspension.kube-countersign.dev/resumed"].orValue("") ==
-        oldObject.?status.suspension.id.orValue(""))))
-        && (!((request.resource.resource in ["reviewers"])
-        && (request.operation in ["UPDATE"])
-        && (has(object.spec)
-        && has(oldObject.spec))
-        && (object.spec != oldObject.spec)
-        && (object.spec.all(field, field in ["keys", "confirmingKeys"]
-        || object.spec[?field] == oldObject.spec[?field]))
-        && (oldObject.spec.all(field, field in ["keys", "confirmingKeys"]
-        || object.spec[?field] == oldObject.spec[?field]))
-        && (object.spec.?keys.orValue([]).all(key, key in oldObject.spec.?keys.orValue([])))
-        && (object.spec.?confirmingKeys.orValue([]).all(key, key in oldObject.spec.?confirmingKeys.orValue([]))))))
-        || ((request.operation in ["DELETE"])
-        && (((request.resource.resource in ["protectedenvironments"])
-        && ((oldObject.?spec.mode.orValue("Enforce") == "Enforce")
-        && ((oldObject.?spec.protectFrom.orValue("") == "Everyone")
-        || ((oldObject.?spec.protectFrom.orValue("") == "People")
+        request.operation == "CREATE"
+        || request.operation == "UPDATE"
+        && (!has(object.spec)
+        || !has(oldObject.spec)
+        || object.spec != oldObject.spec
+        || (((oldObject.?status.suspension.id.orValue("")) != ""
+        && (oldObject.?status.suspension.id.orValue("")) !=
+        (oldObject.metadata.?annotations[?"suspension.kube-countersign.dev/resumed"].orValue("")))
+        && object.metadata.?annotations[?"suspension.kube-countersign.dev/resumed"].orValue("") ==
+        (oldObject.?status.suspension.id.orValue(""))))
+        && !(request.resource.resource == "reviewers"
+        && request.operation == "UPDATE"
+        && has(object.spec)
+        && has(oldObject.spec)
+        && object.spec != oldObject.spec
+        && object.spec.all(field, field in ["keys", "confirmingKeys"]
+        || object.spec[?field] == oldObject.spec[?field])
+        && oldObject.spec.all(field, field in ["keys", "confirmingKeys"]
+        || object.spec[?field] == oldObject.spec[?field])
+        && object.spec.?keys.orValue([]).all(key, key in oldObject.spec.?keys.orValue([]))
+        && object.spec.?confirmingKeys.orValue([]).all(key, key in oldObject.spec.?confirmingKeys.orValue([])))
+        || request.operation == "DELETE"
+        && (request.resource.resource == "protectedenvironments"
+        && oldObject.?spec.mode.orValue("Enforce") == "Enforce"
+        && (oldObject.?spec.protectFrom.orValue("") == "Everyone"
+        || oldObject.?spec.protectFrom.orValue("") == "People"
         &&
-        (!(request.userInfo.?username.orValue("").matches("^(?s:system:.*|arn:aws[a-z-]*:sts::[0-9]+:assumed-role/AWSServiceRoleForAmazonEKS/[^/]+|eks:(managed|addon-manager|node-manager)|eks:(cloud-controller-manager|network-policy-controller|vpc-resource-controller)|(aks|hcp)Service|service-[0-9]+@container-engine-robot[.]iam[.]gserviceaccount[.]com)$")))))))
-        || ((request.resource.resource in ["agentidentities"])
-        && false)))
+        (!(request.userInfo.?username.orValue("")).matches("^(?s:system:.*|arn:aws[a-z-]*:sts::[0-9]+:assumed-role/AWSServiceRoleForAmazonEKS/[^/]+|eks:(managed|addon-manager|node-manager)|eks:(cloud-controller-manager|network-policy-controller|vpc-resource-controller)|(aks|hcp)Service|service-[0-9]+@container-engine-robot[.]iam[.]gserviceaccount[.]com)$")))
+        || request.resource.resource == "agentidentities"
+        && (false))
   - name: removals.kube-countersign.dev
     clientConfig:
       service:
@@ -1843,7 +1844,7 @@ admissionObjects:
     matchConditions:
     - name: not-a-built-in-controller
       expression: >-
-        !((request.userInfo.?username.orValue("") in ["system:kube-controller-manager"]
+        !(request.userInfo.?username.orValue("") in ["system:kube-controller-manager"]
         || request.userInfo.?username.orValue("").startsWith("system:serviceaccount:kube-system:")
         && request.userInfo.?username.orValue("").substring(34) in ["attachdetach-controller", "bootstrap-signer",
         "certificate-controller", "cloud-node-controller", "cloud-provider", "clusterrole-aggregation-controller",
@@ -1858,23 +1859,23 @@ admissionObjects:
         "selinux-warning-controller", "service-account-controller", "service-cidrs-controller", "service-controller",
         "statefulset-controller", "storage-version-garbage-collector", "storage-version-migrator-controller",
         "taint-eviction-controller", "token-cleaner", "ttl-after-finished-controller", "ttl-controller",
-        "validatingadmissionpolicy-status-controller", "volumeattributesclass-protection-controller"]))
+        "validatingadmissionpolicy-status-controller", "volumeattributesclass-protection-controller"])
     - name: not-an-agent
       expression: >-
         !((request.userInfo.?username.orValue("").startsWith("system:serviceaccount:")
         && request.userInfo.?username.orValue("").split(":")[2] in ["agents"]))
     - name: needs-only-a-record
       expression: >-
-        !((request.?dryRun.orValue(false))
-        || (((request.resource.resource in ["protectedenvironments"])
-        && ((oldObject.?spec.mode.orValue("Enforce") == "Enforce")
-        && ((oldObject.?spec.protectFrom.orValue("") == "Everyone")
-        || ((oldObject.?spec.protectFrom.orValue("") == "People")
+        !request.?dryRun.orValue(false)
+        && !(request.resource.resource == "protectedenvironments"
+        && oldObject.?spec.mode.orValue("Enforce") == "Enforce"
+        && (oldObject.?spec.protectFrom.orValue("") == "Everyone"
+        || oldObject.?spec.protectFrom.orValue("") == "People"
         &&
-        (!(request.userInfo.?username.orValue("").matches("^(?s:system:.*|arn:aws[a-z-]*:sts::[0-9]+:assumed-role/AWSServiceRoleForAmazonEKS/[^/]+|eks:(managed|addon-manager|node-manager)|eks:(cloud-controller-manager|network-policy-controller|vpc-resource-controller)|(aks|hcp)Service|service-[0-9]+@container-engine-robot[.]iam[.]gserviceaccount[.]com)$")))))))
-        || ((request.resource.resource in ["agentidentities"])
-        && false))
-        || false)
+        (!(request.userInfo.?username.orValue("")).matches("^(?s:system:.*|arn:aws[a-z-]*:sts::[0-9]+:assumed-role/AWSServiceRoleForAmazonEKS/[^/]+|eks:(managed|addon-manager|node-manager)|eks:(cloud-controller-manager|network-policy-controller|vpc-resource-controller)|(aks|hcp)Service|service-[0-9]+@container-engine-robot[.]iam[.]gserviceaccount[.]com)$")))
+        || request.resource.resource == "agentidentities"
+        && (false))
+        && !(false)
   - name: approvals.kube-countersign.dev
     clientConfig:
       service:
@@ -1899,27 +1900,27 @@ admissionObjects:
     matchConditions:
     - name: not-a-revocation
       expression: >-
-        !((request.resource.resource in ["approvals"])
-        && (object.?spec.decision.orValue("") == "Reject")
+        !(request.resource.resource == "approvals"
+        && object.?spec.decision.orValue("") == "Reject"
         &&
-        ((!(request.userInfo.?username.orValue("").matches("^(?s:system:.*|arn:aws[a-z-]*:sts::[0-9]+:assumed-role/AWSServiceRoleForAmazonEKS/[^/]+|eks:(managed|addon-manager|node-manager)|eks:(cloud-controller-manager|network-policy-controller|vpc-resource-controller)|(aks|hcp)Service|service-[0-9]+@container-engine-robot[.]iam[.]gserviceaccount[.]com)$")))
-        || (request.userInfo.?username.orValue("") == "system:serviceaccount:countersign:countersign-page"))
-        && (!((request.userInfo.?username.orValue("").startsWith("system:serviceaccount:")
-        && request.userInfo.?username.orValue("").split(":")[2] in ["agents"])))
-        && (object.metadata.?finalizers.orValue([]).size() == 0)
-        && (object.metadata.?ownerReferences.orValue([]).size() == 0)
-        && (object.metadata.?labels.orValue({}).size() <= 8)
-        && (object.metadata.?annotations.orValue({}).size() <= 8)
-        && (object.metadata.?annotations.orValue({}).all(key, object.metadata.annotations[key].size() <= 8192))
-        && (object.metadata.?managedFields.orValue([]).size() <= 1)
-        && (object.metadata.?managedFields.orValue([]).all(entry, (entry.?apiVersion.orValue("").size() <= 320)
-        && ((entry.?fieldsV1.orValue({}).size() <= 9)
-        && (entry.?fieldsV1.orValue({}).all(key3, (key3.size() <= 320)
-        && ((entry.?fieldsV1.orValue({})[key3].size() <= 9)
-        && (entry.?fieldsV1.orValue({})[key3].all(key2, (key2.size() <= 320)
-        && ((entry.?fieldsV1.orValue({})[key3][key2].size() <= 9)
-        && (entry.?fieldsV1.orValue({})[key3][key2].all(key1, (key1.size() <= 320)
-        && (entry.?fieldsV1.orValue({})[key3][key2][key1].size() == 0)))))))))))))
+        ((!(request.userInfo.?username.orValue("")).matches("^(?s:system:.*|arn:aws[a-z-]*:sts::[0-9]+:assumed-role/AWSServiceRoleForAmazonEKS/[^/]+|eks:(managed|addon-manager|node-manager)|eks:(cloud-controller-manager|network-policy-controller|vpc-resource-controller)|(aks|hcp)Service|service-[0-9]+@container-engine-robot[.]iam[.]gserviceaccount[.]com)$"))
+        || (request.userInfo.?username.orValue("")) == "system:serviceaccount:countersign:countersign-page")
+        && !((request.userInfo.?username.orValue("").startsWith("system:serviceaccount:")
+        && request.userInfo.?username.orValue("").split(":")[2] in ["agents"]))
+        && object.metadata.?finalizers.orValue([]).size() == 0
+        && object.metadata.?ownerReferences.orValue([]).size() == 0
+        && object.metadata.?labels.orValue({}).size() <= 8
+        && object.metadata.?annotations.orValue({}).size() <= 8
+        && object.metadata.?annotations.orValue({}).all(key, object.metadata.annotations[key].size() <= 8192)
+        && object.metadata.?managedFields.orValue([]).size() <= 1
+        && object.metadata.?managedFields.orValue([]).all(entry, entry.?apiVersion.orValue("").size() <= 320
+        && (entry.?fieldsV1.orValue({}).size() <= 9
+        && entry.?fieldsV1.orValue({}).all(key3, key3.size() <= 320
+        && entry.?fieldsV1.orValue({})[key3].size() <= 9
+        && entry.?fieldsV1.orValue({})[key3].all(key2, key2.size() <= 320
+        && entry.?fieldsV1.orValue({})[key3][key2].size() <= 9
+        && entry.?fieldsV1.orValue({})[key3][key2].all(key1, key1.size() <= 320
+        && entry.?fieldsV1.orValue({})[key3][key2][key1].size() == 0))))))
   - name: revocations.kube-countersign.dev
     clientConfig:
       service:
@@ -1949,7 +1950,7 @@ admissionObjects:
     matchConditions:
     - name: not-a-built-in-controller
       expression: >-
-        !((request.userInfo.?username.orValue("") in ["system:kube-controller-manager"]
+        !(request.userInfo.?username.orValue("") in ["system:kube-controller-manager"]
         || request.userInfo.?username.orValue("").startsWith("system:serviceaccount:kube-system:")
         && request.userInfo.?username.orValue("").substring(34) in ["attachdetach-controller", "bootstrap-signer",
         "certificate-controller", "cloud-node-controller", "cloud-provider", "clusterrole-aggregation-controller",
@@ -1964,41 +1965,41 @@ admissionObjects:
         "selinux-warning-controller", "service-account-controller", "service-cidrs-controller", "service-controller",
         "statefulset-controller", "storage-version-garbage-collector", "storage-version-migrator-controller",
         "taint-eviction-controller", "token-cleaner", "ttl-after-finished-controller", "ttl-controller",
-        "validatingadmissionpolicy-status-controller", "volumeattributesclass-protection-controller"]))
+        "validatingadmissionpolicy-status-controller", "volumeattributesclass-protection-controller"])
     - name: a-revocation
       expression: >-
-        ((request.resource.resource in ["approvals"])
-        && (object.?spec.decision.orValue("") == "Reject")
+        (request.resource.resource == "approvals"
+        && object.?spec.decision.orValue("") == "Reject"
         &&
-        ((!(request.userInfo.?username.orValue("").matches("^(?s:system:.*|arn:aws[a-z-]*:sts::[0-9]+:assumed-role/AWSServiceRoleForAmazonEKS/[^/]+|eks:(managed|addon-manager|node-manager)|eks:(cloud-controller-manager|network-policy-controller|vpc-resource-controller)|(aks|hcp)Service|service-[0-9]+@container-engine-robot[.]iam[.]gserviceaccount[.]com)$")))
-        || (request.userInfo.?username.orValue("") == "system:serviceaccount:countersign:countersign-page"))
-        && (!((request.userInfo.?username.orValue("").startsWith("system:serviceaccount:")
-        && request.userInfo.?username.orValue("").split(":")[2] in ["agents"])))
-        && (object.metadata.?finalizers.orValue([]).size() == 0)
-        && (object.metadata.?ownerReferences.orValue([]).size() == 0)
-        && (object.metadata.?labels.orValue({}).size() <= 8)
-        && (object.metadata.?annotations.orValue({}).size() <= 8)
-        && (object.metadata.?annotations.orValue({}).all(key, object.metadata.annotations[key].size() <= 8192))
-        && (object.metadata.?managedFields.orValue([]).size() <= 1)
-        && (object.metadata.?managedFields.orValue([]).all(entry, (entry.?apiVersion.orValue("").size() <= 320)
-        && ((entry.?fieldsV1.orValue({}).size() <= 9)
-        && (entry.?fieldsV1.orValue({}).all(key3, (key3.size() <= 320)
-        && ((entry.?fieldsV1.orValue({})[key3].size() <= 9)
-        && (entry.?fieldsV1.orValue({})[key3].all(key2, (key2.size() <= 320)
-        && ((entry.?fieldsV1.orValue({})[key3][key2].size() <= 9)
-        && (entry.?fieldsV1.orValue({})[key3][key2].all(key1, (key1.size() <= 320)
-        && (entry.?fieldsV1.orValue({})[key3][key2][key1].size() == 0)))))))))))))
-        || ((request.resource.resource in ["reviewers"])
-        && (request.operation in ["UPDATE"])
-        && (has(object.spec)
-        && has(oldObject.spec))
-        && (object.spec != oldObject.spec)
-        && (object.spec.all(field, field in ["keys", "confirmingKeys"]
-        || object.spec[?field] == oldObject.spec[?field]))
-        && (oldObject.spec.all(field, field in ["keys", "confirmingKeys"]
-        || object.spec[?field] == oldObject.spec[?field]))
-        && (object.spec.?keys.orValue([]).all(key, key in oldObject.spec.?keys.orValue([])))
-        && (object.spec.?confirmingKeys.orValue([]).all(key, key in oldObject.spec.?confirmingKeys.orValue([]))))
+        ((!(request.userInfo.?username.orValue("")).matches("^(?s:system:.*|arn:aws[a-z-]*:sts::[0-9]+:assumed-role/AWSServiceRoleForAmazonEKS/[^/]+|eks:(managed|addon-manager|node-manager)|eks:(cloud-controller-manager|network-policy-controller|vpc-resource-controller)|(aks|hcp)Service|service-[0-9]+@container-engine-robot[.]iam[.]gserviceaccount[.]com)$"))
+        || (request.userInfo.?username.orValue("")) == "system:serviceaccount:countersign:countersign-page")
+        && !((request.userInfo.?username.orValue("").startsWith("system:serviceaccount:")
+        && request.userInfo.?username.orValue("").split(":")[2] in ["agents"]))
+        && object.metadata.?finalizers.orValue([]).size() == 0
+        && object.metadata.?ownerReferences.orValue([]).size() == 0
+        && object.metadata.?labels.orValue({}).size() <= 8
+        && object.metadata.?annotations.orValue({}).size() <= 8
+        && object.metadata.?annotations.orValue({}).all(key, object.metadata.annotations[key].size() <= 8192)
+        && object.metadata.?managedFields.orValue([]).size() <= 1
+        && object.metadata.?managedFields.orValue([]).all(entry, entry.?apiVersion.orValue("").size() <= 320
+        && (entry.?fieldsV1.orValue({}).size() <= 9
+        && entry.?fieldsV1.orValue({}).all(key3, key3.size() <= 320
+        && entry.?fieldsV1.orValue({})[key3].size() <= 9
+        && entry.?fieldsV1.orValue({})[key3].all(key2, key2.size() <= 320
+        && entry.?fieldsV1.orValue({})[key3][key2].size() <= 9
+        && entry.?fieldsV1.orValue({})[key3][key2].all(key1, key1.size() <= 320
+        && entry.?fieldsV1.orValue({})[key3][key2][key1].size() == 0))))))
+        || (request.resource.resource == "reviewers"
+        && request.operation == "UPDATE"
+        && has(object.spec)
+        && has(oldObject.spec)
+        && object.spec != oldObject.spec
+        && object.spec.all(field, field in ["keys", "confirmingKeys"]
+        || object.spec[?field] == oldObject.spec[?field])
+        && oldObject.spec.all(field, field in ["keys", "confirmingKeys"]
+        || object.spec[?field] == oldObject.spec[?field])
+        && object.spec.?keys.orValue([]).all(key, key in oldObject.spec.?keys.orValue([]))
+        && object.spec.?confirmingKeys.orValue([]).all(key, key in oldObject.spec.?confirmingKeys.orValue([])))
   - name: heartbeat.kube-countersign.dev
     clientConfig:
       service:
@@ -2022,9 +2023,7 @@ admissionObjects:
     admissionReviewVersions: [v1]
     matchConditions:
     - name: a-heartbeat
-      expression: >-
-        (request.?dryRun.orValue(false))
-        && (request.userInfo.username == "system:serviceaccount:countersign:countersign-operator")
+      expression: request.?dryRun.orValue(false) && request.userInfo.username == "system:serviceaccount:countersign:countersign-operator"
 - apiVersion: admissionregistration.k8s.io/v1
   kind: ValidatingWebhookConfiguration
   metadata:
@@ -2100,9 +2099,9 @@ admissionObjects:
         && request.userInfo.?username.orValue("").split(":")[2] in ["agents"])
     - name: condition-2
       expression: >-
-        !((request.resource.group == ""
+        !(request.resource.group == ""
         && request.resource.resource == "namespaces")
-        && (!oldObject.metadata.?annotations["meta.helm.sh/release-name"].hasValue()))
+        || oldObject.metadata.?annotations["meta.helm.sh/release-name"].hasValue()
   - name: writes-0.history.kube-countersign.dev
     clientConfig:
       service:
@@ -2242,31 +2241,31 @@ admissionObjects:
         && request.userInfo.?username.orValue("").split(":")[2] in ["agents"])
     - name: condition-2
       expression: >-
-        !((request.?dryRun.orValue(false))
-        || ((oldObject != null)
-        && ((has(oldObject.metadata.deletionTimestamp))
-        || ((request.resource.resource + (request.resource.group == "" ? "" : "." + request.resource.group) in ["pods",
-        "replicasets.apps", "controllerrevisions.apps", "endpointslices.discovery.k8s.io", "jobs.batch"])
-        && (oldObject.metadata.?ownerReferences.orValue([]).exists(owner, owner.?controller.orValue(false)))))))
+        !request.?dryRun.orValue(false)
+        && !(oldObject != null
+        && (has(oldObject.metadata.deletionTimestamp)
+        || (request.resource.resource + (request.resource.group == "" ? "" : "." + request.resource.group)) in ["pods",
+        "replicasets.apps", "controllerrevisions.apps", "endpointslices.discovery.k8s.io", "jobs.batch"]
+        && oldObject.metadata.?ownerReferences.orValue([]).exists(owner, owner.?controller.orValue(false))))
     - name: condition-3
       expression: >-
-        ((request.operation in ["DELETE"])
-        || ((request.operation in ["UPDATE"])
+        (request.operation == "DELETE"
+        || request.operation == "UPDATE"
         && (object.?metadata.ownerReferences.orValue([]).exists(new, (oldObject == null
         || !(oldObject.?metadata.ownerReferences.orValue([]).exists(old, old.?apiVersion.orValue("") ==
         new.?apiVersion.orValue("")
         && !((!(old.?kind.orValue("") == new.?kind.orValue(""))
         || !(old.?name.orValue("") == new.?name.orValue(""))
-        || !(old.?uid.orValue("") == new.?uid.orValue("")))))))))))
-        || ((request.operation == "UPDATE" ? object.metadata.name.startsWith("sh.helm.release.v1.")
+        || !(old.?uid.orValue("") == new.?uid.orValue(""))))))))))
+        || (request.operation == "UPDATE" ? object.metadata.name.startsWith("sh.helm.release.v1.")
         && object.metadata.?labels.status.orValue("") == "uninstalling" : request.operation == "DELETE" ?
         oldObject.metadata.?annotations["meta.helm.sh/release-name"].hasValue()
-        || (oldObject != null ? oldObject :
-        object).?metadata.annotations["helm.sh/hook"].orValue("").lowerAscii().contains("pre-delete") : (oldObject != null ?
-        oldObject : object).?metadata.annotations["helm.sh/hook"].orValue("").lowerAscii().contains("pre-delete")
+        || ((oldObject != null ? oldObject :
+        object).?metadata.annotations["helm.sh/hook"].orValue("").lowerAscii()).contains("pre-delete") : ((oldObject != null ?
+        oldObject : object).?metadata.annotations["helm.sh/hook"].orValue("").lowerAscii()).contains("pre-delete")
         && !(request.resource.resource in ["configmaps", "secrets", "serviceaccounts"]
-        && (oldObject != null ? oldObject :
-        object).?metadata.annotations["helm.sh/hook"].orValue("").lowerAscii().matches("install|upgrade|rollback|test"))))
+        && ((oldObject != null ? oldObject :
+        object).?metadata.annotations["helm.sh/hook"].orValue("").lowerAscii()).matches("install|upgrade|rollback|test")))
   - name: always.history.kube-countersign.dev
     clientConfig:
       service:
@@ -2330,10 +2329,10 @@ admissionObjects:
     matchConditions:
     - name: condition-1
       expression: >-
-        !((has(oldObject.metadata.deletionTimestamp))
-        || ((request.resource.resource + (request.resource.group == "" ? "" : "." + request.resource.group) in ["pods",
-        "replicasets.apps", "controllerrevisions.apps", "endpointslices.discovery.k8s.io", "jobs.batch"])
-        && (oldObject.metadata.?ownerReferences.orValue([]).exists(owner, owner.?controller.orValue(false)))))
+        !(has(oldObject.metadata.deletionTimestamp)
+        || (request.resource.resource + (request.resource.group == "" ? "" : "." + request.resource.group)) in ["pods",
+        "replicasets.apps", "controllerrevisions.apps", "endpointslices.discovery.k8s.io", "jobs.batch"]
+        && oldObject.metadata.?ownerReferences.orValue([]).exists(owner, owner.?controller.orValue(false)))
     - name: no-dry-run
       expression: '!request.?dryRun.orValue(false)'
   - name: always-cluster.history.kube-countersign.dev
@@ -2390,23 +2389,23 @@ admissionObjects:
     matchConditions:
     - name: condition-1
       expression: >-
-        (request.resource.group in ["apiregistration.k8s.io", "networking.k8s.io", "node.k8s.io", "rbac.authorization.k8s.io",
-        "resource.k8s.io", "scheduling.k8s.io", "storage.k8s.io"])
+        request.resource.group in ["apiregistration.k8s.io", "networking.k8s.io", "node.k8s.io", "rbac.authorization.k8s.io",
+        "resource.k8s.io", "scheduling.k8s.io", "storage.k8s.io"]
         ||
-        (!(request.userInfo.?username.orValue("").matches("^(?s:system:.*|arn:aws[a-z-]*:sts::[0-9]+:assumed-role/AWSServiceRoleForAmazonEKS/[^/]+|eks:(managed|addon-manager|node-manager)|eks:(cloud-controller-manager|network-policy-controller|vpc-resource-controller)|(aks|hcp)Service|service-[0-9]+@container-engine-robot[.]iam[.]gserviceaccount[.]com)$")))
-        || (oldObject.metadata.?annotations["meta.helm.sh/release-name"].hasValue())
-        || (oldObject.metadata.?annotations["argocd.argoproj.io/tracking-id"].hasValue())
-        || (oldObject.metadata.?labels["app.kubernetes.io/instance"].hasValue())
-        || (oldObject.metadata.?labels["argocd.argoproj.io/instance"].hasValue())
-        || (oldObject.metadata.?labels["helm.toolkit.fluxcd.io/name"].hasValue())
-        || (oldObject.metadata.?labels["kustomize.toolkit.fluxcd.io/name"].hasValue())
+        (!(request.userInfo.?username.orValue("")).matches("^(?s:system:.*|arn:aws[a-z-]*:sts::[0-9]+:assumed-role/AWSServiceRoleForAmazonEKS/[^/]+|eks:(managed|addon-manager|node-manager)|eks:(cloud-controller-manager|network-policy-controller|vpc-resource-controller)|(aks|hcp)Service|service-[0-9]+@container-engine-robot[.]iam[.]gserviceaccount[.]com)$"))
+        || oldObject.metadata.?annotations["meta.helm.sh/release-name"].hasValue()
+        || oldObject.metadata.?annotations["argocd.argoproj.io/tracking-id"].hasValue()
+        || oldObject.metadata.?labels["app.kubernetes.io/instance"].hasValue()
+        || oldObject.metadata.?labels["argocd.argoproj.io/instance"].hasValue()
+        || oldObject.metadata.?labels["helm.toolkit.fluxcd.io/name"].hasValue()
+        || oldObject.metadata.?labels["kustomize.toolkit.fluxcd.io/name"].hasValue()
     - name: condition-2
       expression: >-
-        !((has(oldObject.metadata.deletionTimestamp))
-        || ((request.resource.group == "apiregistration.k8s.io")
-        && (!has(oldObject.spec.service)))
-        || ((oldObject.metadata.name.startsWith("countersign-"))
-        && (oldObject.metadata.?labels["app.kubernetes.io/part-of"].orValue("") == "countersign")))
+        !has(oldObject.metadata.deletionTimestamp)
+        && !(request.resource.group == "apiregistration.k8s.io"
+        && !has(oldObject.spec.service))
+        && !(oldObject.metadata.name.startsWith("countersign-")
+        && oldObject.metadata.?labels["app.kubernetes.io/part-of"].orValue("") == "countersign")
     - name: no-dry-run
       expression: '!request.?dryRun.orValue(false)'
   - name: always-crds.history.kube-countersign.dev
@@ -2432,7 +2431,7 @@ admissionObjects:
     admissionReviewVersions: [v1]
     matchConditions:
     - name: condition-1
-      expression: '!((has(oldObject.metadata.deletionTimestamp)) || (oldObject.spec.group == "kube-countersign.dev"))'
+      expression: '!has(oldObject.metadata.deletionTimestamp) && oldObject.spec.group != "kube-countersign.dev"'
     - name: no-dry-run
       expression: '!request.?dryRun.orValue(false)'
   - name: always-system.history.kube-countersign.dev
@@ -2477,8 +2476,8 @@ admissionObjects:
     matchConditions:
     - name: condition-1
       expression: >-
-        !((has(oldObject.metadata.deletionTimestamp))
-        || (oldObject.metadata.?annotations["meta.helm.sh/release-namespace"].orValue("kube-system") == "kube-system"))
+        !has(oldObject.metadata.deletionTimestamp)
+        && oldObject.metadata.?annotations["meta.helm.sh/release-namespace"].orValue("kube-system") != "kube-system"
     - name: no-dry-run
       expression: '!request.?dryRun.orValue(false)'
 - apiVersion: admissionregistration.k8s.io/v1
@@ -2539,21 +2538,21 @@ admissionObjects:
     matchConditions:
     - name: one-of-ours
       expression: >-
-        ((request.resource.resource in ["namespaces"])
-        && ((object != null ? object : oldObject).metadata.?name.orValue("") == "countersign"))
-        || ((request.resource.resource in ["namespaces"])
-        && ((object != null ? object : oldObject).metadata.?name.orValue("") == "countersign-history"))
-        || ((request.resource.resource in ["validatingwebhookconfigurations", "mutatingwebhookconfigurations"])
-        && ((object != null ? object : oldObject).metadata.?name.orValue("") in ["countersign", "countersign-history",
-        "countersign-label"]))
-        || ((request.resource.resource in ["customresourcedefinitions"])
-        && ((object != null ? object : oldObject).metadata.?name.orValue("").endsWith(".kube-countersign.dev")))
-        || ((request.resource.resource in ["apiservices"])
-        && ((object != null ? object : oldObject).metadata.?name.orValue("").endsWith(".kube-countersign.dev")))
-        || ((request.resource.resource in ["clusterroles"])
-        && ((object != null ? object : oldObject).metadata.?name.orValue("") == "countersign-operator"))
-        || ((request.resource.resource in ["flowschemas", "prioritylevelconfigurations"])
-        && ((object != null ? object : oldObject).metadata.?name.orValue("").startsWith("countersign-")))
+        request.resource.resource == "namespaces"
+        && ((object != null ? object : oldObject).metadata.?name.orValue("")) == "countersign"
+        || request.resource.resource == "namespaces"
+        && ((object != null ? object : oldObject).metadata.?name.orValue("")) == "countersign-history"
+        || request.resource.resource in ["validatingwebhookconfigurations", "mutatingwebhookconfigurations"]
+        && ((object != null ? object : oldObject).metadata.?name.orValue("")) in ["countersign", "countersign-history",
+        "countersign-label"]
+        || request.resource.resource == "customresourcedefinitions"
+        && ((object != null ? object : oldObject).metadata.?name.orValue("")).endsWith(".kube-countersign.dev")
+        || request.resource.resource == "apiservices"
+        && ((object != null ? object : oldObject).metadata.?name.orValue("")).endsWith(".kube-countersign.dev")
+        || request.resource.resource == "clusterroles"
+        && ((object != null ? object : oldObject).metadata.?name.orValue("")) == "countersign-operator"
+        || request.resource.resource in ["flowschemas", "prioritylevelconfigurations"]
+        && ((object != null ? object : oldObject).metadata.?name.orValue("")).startsWith("countersign-")
     variables:
     - name: frames
       expression: >-
@@ -2566,120 +2565,117 @@ admissionObjects:
         each.operator) + [string(size(hook.objectSelector))] + hook.objectSelector.?matchExpressions.orValue([]).map(each,
         each.key + "=" + each.operator) + hook.rules.map(rule, ["apiGroups", "apiVersions", "operations", "resources"].map(key,
         string(size(rule[key])) + rule[key].join(",")).join(";") + rule.scope)).join(" ") : "")
+    - name: name
+      expression: '(object != null ? object : oldObject).metadata.?name.orValue("")'
+    - name: isWebhook
+      expression: request.resource.resource in ["validatingwebhookconfigurations", "mutatingwebhookconfigurations"]
+    - name: writes
+      expression: request.operation in ["CREATE", "UPDATE"]
+    - name: byOperator
+      expression: (request.userInfo.?username.orValue("")) == "system:serviceaccount:countersign:countersign-operator"
+    - name: byServer
+      expression: (request.userInfo.?username.orValue("")) == "system:apiserver"
+    - name: isCollected
+      expression: >-
+        request.operation == "DELETE"
+        && (request.userInfo.?username.orValue("")) in ["system:serviceaccount:kube-system:generic-garbage-collector",
+        "system:kube-controller-manager"]
     validations:
-    - expression: >-
-        (!(request.resource.resource in ["validatingwebhookconfigurations", "mutatingwebhookconfigurations"]))
-        || (request.userInfo.?username.orValue("") == "system:serviceaccount:countersign:countersign-operator")
-        || ((request.operation in ["DELETE"])
-        && (request.userInfo.?username.orValue("") in ["system:serviceaccount:kube-system:generic-garbage-collector",
-        "system:kube-controller-manager"]))
+    - expression: '!variables.isWebhook || variables.byOperator || variables.isCollected'
       message: >-
         The webhook configuration countersign is managed by Countersign's operator, and nobody else may change it. To remove
         Countersign, uninstall its Helm release.
       reason: Forbidden
     - expression: >-
-        (!(request.resource.resource in ["customresourcedefinitions"]))
-        || (request.userInfo.?username.orValue("") == "system:serviceaccount:countersign:countersign-operator")
-        || ((request.?subResource.orValue("") == "status")
-        && (request.userInfo.?username.orValue("") == "system:apiserver"))
-        || ((request.operation in ["UPDATE"])
-        && (request.?subResource.orValue("") == "")
-        && (object.spec == oldObject.spec)
-        && (object.metadata.?finalizers == oldObject.metadata.?finalizers)
-        && (object.metadata.?ownerReferences == oldObject.metadata.?ownerReferences))
+        request.resource.resource != "customresourcedefinitions"
+        || variables.byOperator
+        || request.?subResource.orValue("") == "status"
+        && variables.byServer
+        || request.operation == "UPDATE"
+        && request.?subResource.orValue("") == ""
+        && object.spec == oldObject.spec
+        && object.metadata.?finalizers == oldObject.metadata.?finalizers
+        && object.metadata.?ownerReferences == oldObject.metadata.?ownerReferences
       message: >-
         Countersign's CustomResourceDefinitions are managed and upgraded by its operator, so do not apply them yourself.
         Deleting one would delete all its objects: uninstall the Helm release first.
       reason: Forbidden
     - expression: >-
-        (!((request.resource.resource in ["customresourcedefinitions"])
-        && (request.operation in ["CREATE", "UPDATE"])))
-        || (object.?spec.conversion.strategy.orValue("None") == "None")
+        !(request.resource.resource == "customresourcedefinitions"
+        && variables.writes)
+        || object.?spec.conversion.strategy.orValue("None") == "None"
       message: >-
         Countersign's CustomResourceDefinitions may not have a conversion webhook, which could forge Approvals. Remove
         spec.conversion. If you did not set it, remove the mutating policy or webhook that does.
       reason: Forbidden
-    - expression: >-
-        (!(request.resource.resource in ["apiservices"]))
-        || (request.userInfo.?username.orValue("") == "system:apiserver")
-        || (request.userInfo.?username.orValue("") == "system:serviceaccount:countersign:countersign-operator")
+    - expression: request.resource.resource != "apiservices" || variables.byServer || variables.byOperator
       message: >-
         The API kube-countersign.dev must be served by its CustomResourceDefinitions, because another server could forge
         Approvals. Do not change its APIService.
       reason: Forbidden
-    - expression: >-
-        (!((request.resource.resource in ["apiservices"])
-        && (request.operation in ["CREATE", "UPDATE"])))
-        || (!has(object.spec)
-        || !has(object.spec.service))
+    - expression: '!(request.resource.resource == "apiservices" && variables.writes) || !has(object.spec) || !has(object.spec.service)'
       message: >-
         The API kube-countersign.dev may not be redirected to another server. Remove spec.service. If you did not set it, remove
         the mutating policy or webhook that does.
       reason: Forbidden
     - expression: >-
-        (!(request.resource.resource in ["clusterroles"]))
-        || (!(object.?metadata.ownerReferences.orValue([]).exists(new, (oldObject == null
+        request.resource.resource != "clusterroles"
+        || !(object.?metadata.ownerReferences.orValue([]).exists(new, (oldObject == null
         || !(oldObject.?metadata.ownerReferences.orValue([]).exists(old, old.?apiVersion.orValue("").split("/")[0] ==
         new.?apiVersion.orValue("").split("/")[0]
         && !((!(old.?kind.orValue("") == new.?kind.orValue(""))
         || !(old.?name.orValue("") == new.?name.orValue(""))
-        || !(old.?uid.orValue("") == new.?uid.orValue(""))))))))))
+        || !(old.?uid.orValue("") == new.?uid.orValue("")))))))))
       message: >-
         The ClusterRole countersign-operator may not have ownerReferences, because Countersign's admission policies and webhook
         configurations are deleted with it. Remove metadata.ownerReferences.
       reason: Forbidden
     - expression: >-
-        (!(request.resource.resource in ["flowschemas", "prioritylevelconfigurations"]))
-        || (request.userInfo.?username.orValue("") == "system:serviceaccount:countersign:countersign-operator")
-        || (request.userInfo.?username.orValue("") == "system:apiserver")
-        || ((request.operation in ["DELETE"])
-        && (request.userInfo.?username.orValue("") in ["system:serviceaccount:kube-system:generic-garbage-collector",
-        "system:kube-controller-manager"]))
+        !(request.resource.resource in ["flowschemas", "prioritylevelconfigurations"])
+        || variables.byOperator
+        || variables.byServer
+        || variables.isCollected
       message: >-
         FlowSchemas and PriorityLevelConfigurations named countersign-… are managed by Countersign's operator. Choose another
         name.
       reason: Forbidden
     - expression: >-
-        (!((request.resource.resource in ["namespaces"])
-        && ((object != null ? object : oldObject).metadata.?name.orValue("") == "countersign")))
-        || ((request.operation in ["DELETE"])
-        && (request.userInfo.?username.orValue("") in ["system:serviceaccount:kube-system:generic-garbage-collector",
-        "system:kube-controller-manager"]))
-        || (oldObject.metadata.?labels["app.kubernetes.io/part-of"].orValue("") == "countersign")
-        || (!(authorizer.serviceAccount("countersign",
-        "countersign-operator").group("kube-countersign.dev").resource('protectedenvironments').subresource('status').check('patch').allowed()))
+        !(request.resource.resource == "namespaces"
+        && variables.name == "countersign")
+        || variables.isCollected
+        || oldObject.metadata.?labels["app.kubernetes.io/part-of"].orValue("") == "countersign"
+        || !(authorizer.serviceAccount("countersign", "countersign-operator")
+        .group("kube-countersign.dev").resource("protectedenvironments").subresource("status").check("patch").allowed())
       message: >-
         Deleting Countersign's namespace would leave its admission policies and webhooks behind, and Helm could no longer remove
         them. A cluster administrator must uninstall it first: helm uninstall countersign --namespace countersign
       reason: Forbidden
     - expression: >-
-        (!((request.resource.resource in ["namespaces"])
-        && ((object != null ? object : oldObject).metadata.?name.orValue("") == "countersign-history")))
-        || ((request.operation in ["DELETE"])
-        && (request.userInfo.?username.orValue("") in ["system:serviceaccount:kube-system:generic-garbage-collector",
-        "system:kube-controller-manager"]))
-        || (oldObject.metadata.?labels["app.kubernetes.io/managed-by"].orValue("") == "kubectl")
-        || (!(authorizer.serviceAccount("countersign",
-        "countersign-operator").group("kube-countersign.dev").resource('protectedenvironments').subresource('status').check('patch').allowed()))
+        !(request.resource.resource == "namespaces"
+        && variables.name == "countersign-history")
+        || variables.isCollected
+        || oldObject.metadata.?labels["app.kubernetes.io/managed-by"].orValue("") == "kubectl"
+        || !(authorizer.serviceAccount("countersign", "countersign-operator")
+        .group("kube-countersign.dev").resource("protectedenvironments").subresource("status").check("patch").allowed())
       message: >-
         The namespace countersign-history holds the copies that `undo` restores, so it cannot be deleted while Countersign is
         installed. To erase copies, run: kubectl countersign discard. To remove Countersign, run: helm uninstall countersign
         --namespace countersign
       reason: Forbidden
     - expression: >-
-        (!((request.resource.resource in ["validatingwebhookconfigurations", "mutatingwebhookconfigurations"])
-        && (request.operation in ["CREATE", "UPDATE"])
-        && ((object != null ? object : oldObject).metadata.?name.orValue("") in ["countersign-history", "countersign-label"])))
-        || (object.?webhooks.orValue([]).all(hook, (hook.clientConfig.?service.namespace.orValue("") == "countersign")
-        && (hook.clientConfig.?service.name.orValue("") == "countersign-webhook")))
+        !(variables.isWebhook
+        && variables.writes
+        && variables.name in ["countersign-history", "countersign-label"])
+        || (object.?webhooks.orValue([]).all(hook, hook.clientConfig.?service.namespace.orValue("") == "countersign"
+        && hook.clientConfig.?service.name.orValue("") == "countersign-webhook"))
       message: >-
         The webhook configuration countersign differs from what Countersign's operator wrote. Retry in a few seconds. If it
         persists, an administrator must remove the mutating policy or webhook that changes it.
       reason: Forbidden
     - expression: >-
-        (!((request.resource.resource in ["validatingwebhookconfigurations", "mutatingwebhookconfigurations"])
-        && (request.operation in ["CREATE", "UPDATE"])
-        && ((object != null ? object : oldObject).metadata.?name.orValue("") == "countersign")))
+        !(variables.isWebhook
+        && variables.writes
+        && variables.name == "countersign")
         || (object.metadata.?ownerReferences.orValue([]) == [{"apiVersion": dyn("rbac.authorization.k8s.io/v1"), "kind":
         dyn("ClusterRole"), "name": dyn("countersign-operator"), "uid": dyn("UID-OF-OPERATOR-ROLE")}]
         && object.?webhooks.orValue([]).all(hook, hook.clientConfig.?caBundle.orValue("") == "CERTIFICATES")
@@ -2852,21 +2848,21 @@ admissionObjects:
     matchConditions:
     - name: one-of-ours
       expression: >-
-        ((request.resource.resource in ["namespaces"])
-        && ((object != null ? object : oldObject).metadata.?name.orValue("") == "countersign"))
-        || ((request.resource.resource in ["namespaces"])
-        && ((object != null ? object : oldObject).metadata.?name.orValue("") == "countersign-history"))
-        || ((request.resource.resource in ["validatingwebhookconfigurations", "mutatingwebhookconfigurations"])
-        && ((object != null ? object : oldObject).metadata.?name.orValue("") in ["countersign", "countersign-history",
-        "countersign-label"]))
-        || ((request.resource.resource in ["customresourcedefinitions"])
-        && ((object != null ? object : oldObject).metadata.?name.orValue("").endsWith(".kube-countersign.dev")))
-        || ((request.resource.resource in ["apiservices"])
-        && ((object != null ? object : oldObject).metadata.?name.orValue("").endsWith(".kube-countersign.dev")))
-        || ((request.resource.resource in ["clusterroles"])
-        && ((object != null ? object : oldObject).metadata.?name.orValue("") == "countersign-operator"))
-        || ((request.resource.resource in ["flowschemas", "prioritylevelconfigurations"])
-        && ((object != null ? object : oldObject).metadata.?name.orValue("").startsWith("countersign-")))
+        request.resource.resource == "namespaces"
+        && ((object != null ? object : oldObject).metadata.?name.orValue("")) == "countersign"
+        || request.resource.resource == "namespaces"
+        && ((object != null ? object : oldObject).metadata.?name.orValue("")) == "countersign-history"
+        || request.resource.resource in ["validatingwebhookconfigurations", "mutatingwebhookconfigurations"]
+        && ((object != null ? object : oldObject).metadata.?name.orValue("")) in ["countersign", "countersign-history",
+        "countersign-label"]
+        || request.resource.resource == "customresourcedefinitions"
+        && ((object != null ? object : oldObject).metadata.?name.orValue("")).endsWith(".kube-countersign.dev")
+        || request.resource.resource == "apiservices"
+        && ((object != null ? object : oldObject).metadata.?name.orValue("")).endsWith(".kube-countersign.dev")
+        || request.resource.resource == "clusterroles"
+        && ((object != null ? object : oldObject).metadata.?name.orValue("")) == "countersign-operator"
+        || request.resource.resource in ["flowschemas", "prioritylevelconfigurations"]
+        && ((object != null ? object : oldObject).metadata.?name.orValue("")).startsWith("countersign-")
     variables:
     - name: frames
       expression: >-
@@ -2879,120 +2875,117 @@ admissionObjects:
         each.operator) + [string(size(hook.objectSelector))] + hook.objectSelector.?matchExpressions.orValue([]).map(each,
         each.key + "=" + each.operator) + hook.rules.map(rule, ["apiGroups", "apiVersions", "operations", "resources"].map(key,
         string(size(rule[key])) + rule[key].join(",")).join(";") + rule.scope)).join(" ") : "")
+    - name: name
+      expression: '(object != null ? object : oldObject).metadata.?name.orValue("")'
+    - name: isWebhook
+      expression: request.resource.resource in ["validatingwebhookconfigurations", "mutatingwebhookconfigurations"]
+    - name: writes
+      expression: request.operation in ["CREATE", "UPDATE"]
+    - name: byOperator
+      expression: (request.userInfo.?username.orValue("")) == "system:serviceaccount:countersign:countersign-operator"
+    - name: byServer
+      expression: (request.userInfo.?username.orValue("")) == "system:apiserver"
+    - name: isCollected
+      expression: >-
+        request.operation == "DELETE"
+        && (request.userInfo.?username.orValue("")) in ["system:serviceaccount:kube-system:generic-garbage-collector",
+        "system:kube-controller-manager"]
     validations:
-    - expression: >-
-        (!(request.resource.resource in ["validatingwebhookconfigurations", "mutatingwebhookconfigurations"]))
-        || (request.userInfo.?username.orValue("") == "system:serviceaccount:countersign:countersign-operator")
-        || ((request.operation in ["DELETE"])
-        && (request.userInfo.?username.orValue("") in ["system:serviceaccount:kube-system:generic-garbage-collector",
-        "system:kube-controller-manager"]))
+    - expression: '!variables.isWebhook || variables.byOperator || variables.isCollected'
       message: >-
         The webhook configuration countersign is managed by Countersign's operator, and nobody else may change it. To remove
         Countersign, uninstall its Helm release.
       reason: Forbidden
     - expression: >-
-        (!(request.resource.resource in ["customresourcedefinitions"]))
-        || (request.userInfo.?username.orValue("") == "system:serviceaccount:countersign:countersign-operator")
-        || ((request.?subResource.orValue("") == "status")
-        && (request.userInfo.?username.orValue("") == "system:apiserver"))
-        || ((request.operation in ["UPDATE"])
-        && (request.?subResource.orValue("") == "")
-        && (object.spec == oldObject.spec)
-        && (object.metadata.?finalizers == oldObject.metadata.?finalizers)
-        && (object.metadata.?ownerReferences == oldObject.metadata.?ownerReferences))
+        request.resource.resource != "customresourcedefinitions"
+        || variables.byOperator
+        || request.?subResource.orValue("") == "status"
+        && variables.byServer
+        || request.operation == "UPDATE"
+        && request.?subResource.orValue("") == ""
+        && object.spec == oldObject.spec
+        && object.metadata.?finalizers == oldObject.metadata.?finalizers
+        && object.metadata.?ownerReferences == oldObject.metadata.?ownerReferences
       message: >-
         Countersign's CustomResourceDefinitions are managed and upgraded by its operator, so do not apply them yourself.
         Deleting one would delete all its objects: uninstall the Helm release first.
       reason: Forbidden
     - expression: >-
-        (!((request.resource.resource in ["customresourcedefinitions"])
-        && (request.operation in ["CREATE", "UPDATE"])))
-        || (object.?spec.conversion.strategy.orValue("None") == "None")
+        !(request.resource.resource == "customresourcedefinitions"
+        && variables.writes)
+        || object.?spec.conversion.strategy.orValue("None") == "None"
       message: >-
         Countersign's CustomResourceDefinitions may not have a conversion webhook, which could forge Approvals. Remove
         spec.conversion. If you did not set it, remove the mutating policy or webhook that does.
       reason: Forbidden
-    - expression: >-
-        (!(request.resource.resource in ["apiservices"]))
-        || (request.userInfo.?username.orValue("") == "system:apiserver")
-        || (request.userInfo.?username.orValue("") == "system:serviceaccount:countersign:countersign-operator")
+    - expression: request.resource.resource != "apiservices" || variables.byServer || variables.byOperator
       message: >-
         The API kube-countersign.dev must be served by its CustomResourceDefinitions, because another server could forge
         Approvals. Do not change its APIService.
       reason: Forbidden
-    - expression: >-
-        (!((request.resource.resource in ["apiservices"])
-        && (request.operation in ["CREATE", "UPDATE"])))
-        || (!has(object.spec)
-        || !has(object.spec.service))
+    - expression: '!(request.resource.resource == "apiservices" && variables.writes) || !has(object.spec) || !has(object.spec.service)'
       message: >-
         The API kube-countersign.dev may not be redirected to another server. Remove spec.service. If you did not set it, remove
         the mutating policy or webhook that does.
       reason: Forbidden
     - expression: >-
-        (!(request.resource.resource in ["clusterroles"]))
-        || (!(object.?metadata.ownerReferences.orValue([]).exists(new, (oldObject == null
+        request.resource.resource != "clusterroles"
+        || !(object.?metadata.ownerReferences.orValue([]).exists(new, (oldObject == null
         || !(oldObject.?metadata.ownerReferences.orValue([]).exists(old, old.?apiVersion.orValue("").split("/")[0] ==
         new.?apiVersion.orValue("").split("/")[0]
         && !((!(old.?kind.orValue("") == new.?kind.orValue(""))
         || !(old.?name.orValue("") == new.?name.orValue(""))
-        || !(old.?uid.orValue("") == new.?uid.orValue(""))))))))))
+        || !(old.?uid.orValue("") == new.?uid.orValue("")))))))))
       message: >-
         The ClusterRole countersign-operator may not have ownerReferences, because Countersign's admission policies and webhook
         configurations are deleted with it. Remove metadata.ownerReferences.
       reason: Forbidden
     - expression: >-
-        (!(request.resource.resource in ["flowschemas", "prioritylevelconfigurations"]))
-        || (request.userInfo.?username.orValue("") == "system:serviceaccount:countersign:countersign-operator")
-        || (request.userInfo.?username.orValue("") == "system:apiserver")
-        || ((request.operation in ["DELETE"])
-        && (request.userInfo.?username.orValue("") in ["system:serviceaccount:kube-system:generic-garbage-collector",
-        "system:kube-controller-manager"]))
+        !(request.resource.resource in ["flowschemas", "prioritylevelconfigurations"])
+        || variables.byOperator
+        || variables.byServer
+        || variables.isCollected
       message: >-
         FlowSchemas and PriorityLevelConfigurations named countersign-… are managed by Countersign's operator. Choose another
         name.
       reason: Forbidden
     - expression: >-
-        (!((request.resource.resource in ["namespaces"])
-        && ((object != null ? object : oldObject).metadata.?name.orValue("") == "countersign")))
-        || ((request.operation in ["DELETE"])
-        && (request.userInfo.?username.orValue("") in ["system:serviceaccount:kube-system:generic-garbage-collector",
-        "system:kube-controller-manager"]))
-        || (oldObject.metadata.?labels["app.kubernetes.io/part-of"].orValue("") == "countersign")
-        || (!(authorizer.serviceAccount("countersign",
-        "countersign-operator").group("kube-countersign.dev").resource('protectedenvironments').subresource('status').check('patch').allowed()))
+        !(request.resource.resource == "namespaces"
+        && variables.name == "countersign")
+        || variables.isCollected
+        || oldObject.metadata.?labels["app.kubernetes.io/part-of"].orValue("") == "countersign"
+        || !(authorizer.serviceAccount("countersign", "countersign-operator")
+        .group("kube-countersign.dev").resource("protectedenvironments").subresource("status").check("patch").allowed())
       message: >-
         Deleting Countersign's namespace would leave its admission policies and webhooks behind, and Helm could no longer remove
         them. A cluster administrator must uninstall it first: helm uninstall countersign --namespace countersign
       reason: Forbidden
     - expression: >-
-        (!((request.resource.resource in ["namespaces"])
-        && ((object != null ? object : oldObject).metadata.?name.orValue("") == "countersign-history")))
-        || ((request.operation in ["DELETE"])
-        && (request.userInfo.?username.orValue("") in ["system:serviceaccount:kube-system:generic-garbage-collector",
-        "system:kube-controller-manager"]))
-        || (oldObject.metadata.?labels["app.kubernetes.io/managed-by"].orValue("") == "kubectl")
-        || (!(authorizer.serviceAccount("countersign",
-        "countersign-operator").group("kube-countersign.dev").resource('protectedenvironments').subresource('status').check('patch').allowed()))
+        !(request.resource.resource == "namespaces"
+        && variables.name == "countersign-history")
+        || variables.isCollected
+        || oldObject.metadata.?labels["app.kubernetes.io/managed-by"].orValue("") == "kubectl"
+        || !(authorizer.serviceAccount("countersign", "countersign-operator")
+        .group("kube-countersign.dev").resource("protectedenvironments").subresource("status").check("patch").allowed())
       message: >-
         The namespace countersign-history holds the copies that `undo` restores, so it cannot be deleted while Countersign is
         installed. To erase copies, run: kubectl countersign discard. To remove Countersign, run: helm uninstall countersign
         --namespace countersign
       reason: Forbidden
     - expression: >-
-        (!((request.resource.resource in ["validatingwebhookconfigurations", "mutatingwebhookconfigurations"])
-        && (request.operation in ["CREATE", "UPDATE"])
-        && ((object != null ? object : oldObject).metadata.?name.orValue("") in ["countersign-history", "countersign-label"])))
-        || (object.?webhooks.orValue([]).all(hook, (hook.clientConfig.?service.namespace.orValue("") == "countersign")
-        && (hook.clientConfig.?service.name.orValue("") == "countersign-webhook")))
+        !(variables.isWebhook
+        && variables.writes
+        && variables.name in ["countersign-history", "countersign-label"])
+        || (object.?webhooks.orValue([]).all(hook, hook.clientConfig.?service.namespace.orValue("") == "countersign"
+        && hook.clientConfig.?service.name.orValue("") == "countersign-webhook"))
       message: >-
         The webhook configuration countersign differs from what Countersign's operator wrote. Retry in a few seconds. If it
         persists, an administrator must remove the mutating policy or webhook that changes it.
       reason: Forbidden
     - expression: >-
-        (!((request.resource.resource in ["validatingwebhookconfigurations", "mutatingwebhookconfigurations"])
-        && (request.operation in ["CREATE", "UPDATE"])
-        && ((object != null ? object : oldObject).metadata.?name.orValue("") == "countersign")))
+        !(variables.isWebhook
+        && variables.writes
+        && variables.name == "countersign")
         || (object.metadata.?ownerReferences.orValue([]) == [{"apiVersion": dyn("rbac.authorization.k8s.io/v1"), "kind":
         dyn("ClusterRole"), "name": dyn("countersign-operator"), "uid": dyn("UID-OF-OPERATOR-ROLE")}]
         && object.?webhooks.orValue([]).all(hook, hook.clientConfig.?caBundle.orValue("") == "CERTIFICATES")
@@ -3350,14 +3343,14 @@ admissionObjects:
     matchConditions:
     - name: an-agent-or-a-mark
       expression: >-
-        (request.userInfo.?username.orValue("").startsWith("system:serviceaccount:")
-        && request.userInfo.?username.orValue("").split(":")[2] in ["agents"])
+        ((request.userInfo.?username.orValue("").startsWith("system:serviceaccount:")
+        && request.userInfo.?username.orValue("").split(":")[2] in ["agents"]))
         || object != null
-        && (request.resource.resource == "namespaces"
-        && request.resource.group == ""
-        || request.resource.group == 'kube-countersign.dev'
+        && ((request.resource.resource == "namespaces"
+        && request.resource.group == "")
+        || request.resource.group == "kube-countersign.dev"
         || has(object.metadata)
-        && (object == null ? "" : object.metadata.?annotations["kube-countersign.dev/created-by"].orValue("")) != '')
+        && (object == null ? "" : object.metadata.?annotations["kube-countersign.dev/created-by"].orValue("")) != "")
     variables:
     - name: agents
       expression: >-
@@ -3381,44 +3374,44 @@ admissionObjects:
         "volumes"]
     - name: isLabelled
       expression: >-
-        (object != null
+        object != null
         && ["kube-countersign.dev/agent", "kube-countersign.dev/made-by"].exists(key, key in
-        object.metadata.?labels.orValue({})))
+        object.metadata.?labels.orValue({}))
         || (oldObject != null
         && ["kube-countersign.dev/agent", "kube-countersign.dev/made-by"].exists(key, key in
         oldObject.metadata.?labels.orValue({})))
     - name: asker
-      expression: '(variables.agent ? "" : "person:") + request.userInfo.?username.orValue("")'
+      expression: '(variables.agent ? "" : "person:") + (request.userInfo.?username.orValue(""))'
     - name: sent
       expression: >-
-        (((object == null ? "" : object.metadata.?annotations["kube-countersign.dev/created-as"].orValue("")) != "")
-        && (!(request.resource.resource == "namespaces"
-        && request.resource.group == ""))
-        && (!(request.resource.resource + (request.resource.group == "" ? "" : "." + request.resource.group) + "/" +
+        ((object == null ? "" : object.metadata.?annotations["kube-countersign.dev/created-as"].orValue("")) != ""
+        && !(request.resource.resource == "namespaces"
+        && request.resource.group == "")
+        && !(((request.resource.resource + (request.resource.group == "" ? "" : "." + request.resource.group)) + "/" +
         request.?namespace.orValue("") + (object.metadata.?name.orValue("") == "" ? "" : "/" +
-        object.metadata.?name.orValue("")) + "/").startsWith((object == null ? "" :
+        object.metadata.?name.orValue(""))) + "/").startsWith((object == null ? "" :
         object.metadata.?annotations["kube-countersign.dev/created-as"].orValue("")) + "/")) ? "" : (object == null ? "" :
-        object.metadata.?annotations["kube-countersign.dev/created-by"].orValue("")))
+        object.metadata.?annotations["kube-countersign.dev/created-by"].orValue(""))
     - name: noted
       expression: >-
-        ((request.resource.resource == "namespaces"
+        (request.resource.resource == "namespaces"
         && request.resource.group == "")
-        || ((oldObject != null
+        || (oldObject != null
         && ["kube-countersign.dev/agent", "kube-countersign.dev/made-by"].exists(key, key in
         oldObject.metadata.?labels.orValue({})))
-        && (!(((oldObject == null ? "" : oldObject.metadata.?annotations["kube-countersign.dev/created-as"].orValue("")) != "")
-        && (!(request.resource.resource == "namespaces"
-        && request.resource.group == ""))
-        && (!(request.resource.resource + (request.resource.group == "" ? "" : "." + request.resource.group) + "/" +
+        && !((oldObject == null ? "" : oldObject.metadata.?annotations["kube-countersign.dev/created-as"].orValue("")) != ""
+        && !(request.resource.resource == "namespaces"
+        && request.resource.group == "")
+        && !(((request.resource.resource + (request.resource.group == "" ? "" : "." + request.resource.group)) + "/" +
         request.?namespace.orValue("") + (oldObject.metadata.?name.orValue("") == "" ? "" : "/" +
-        oldObject.metadata.?name.orValue("")) + "/").startsWith((oldObject == null ? "" :
-        oldObject.metadata.?annotations["kube-countersign.dev/created-as"].orValue("")) + "/"))))) ? (oldObject == null ? "" :
-        oldObject.metadata.?annotations["kube-countersign.dev/created-by"].orValue("")) : "")
+        oldObject.metadata.?name.orValue(""))) + "/").startsWith((oldObject == null ? "" :
+        oldObject.metadata.?annotations["kube-countersign.dev/created-as"].orValue("")) + "/")) ? (oldObject == null ? "" :
+        oldObject.metadata.?annotations["kube-countersign.dev/created-by"].orValue("")) : ""
     - name: sponsors0
       expression: '"\nkiro\talice\talice@example.com"'
     - name: owners
       expression: >-
-        object.?metadata.ownerReferences.orValue([]).filter(new, (variables.agent ? (oldObject == null
+        (object.?metadata.ownerReferences.orValue([])).filter(new, ((variables.agent ? (oldObject == null
         || !(oldObject.?metadata.ownerReferences.orValue([]).exists(old, old.?apiVersion.orValue("") ==
         new.?apiVersion.orValue("")
         && !((!(old.?kind.orValue("") == new.?kind.orValue(""))
@@ -3428,18 +3421,18 @@ admissionObjects:
         new.?apiVersion.orValue("").split("/")[0]
         && !((!(old.?kind.orValue("") == new.?kind.orValue(""))
         || !(old.?name.orValue("") == new.?name.orValue(""))
-        || !(old.?uid.orValue("") == new.?uid.orValue(""))))))))
+        || !(old.?uid.orValue("") == new.?uid.orValue("")))))))))
         && !((request.resource.resource == "namespaces"
         && request.resource.group == "")
-        && (!variables.agent)
-        && (((request.operation == "CREATE")
-        && (new.apiVersion + "/" + new.kind in []))
-        || (new.apiVersion + "/" + new.kind in []))))
+        && !variables.agent
+        && (request.operation == "CREATE"
+        && new.apiVersion + "/" + new.kind in []
+        || new.apiVersion + "/" + new.kind in [])))
     validations:
     - expression: >-
-        request.resource.group != "kube-countersign.dev"
+        (request.resource.group != "kube-countersign.dev"
         && (object == null
-        || !variables.isNamespace)
+        || !variables.isNamespace))
         || variables.owners.size() == 0
       message: >-
         Namespaces and Countersign's own objects may not get ownerReferences: deleting the owner would delete them without
@@ -3457,7 +3450,7 @@ admissionObjects:
         || !variables.isNamespace
         || (object == null ? "" : object.metadata.?labels["kube-countersign.dev/protected"].orValue("")) == (oldObject == null ?
         "" : oldObject.metadata.?labels["kube-countersign.dev/protected"].orValue(""))
-        || request.userInfo.?username.orValue("") == "system:serviceaccount:countersign:countersign-operator"
+        || (request.userInfo.?username.orValue("")) == "system:serviceaccount:countersign:countersign-operator"
       message: >-
         Only Countersign writes the label kube-countersign.dev/protected, which it derives from the ProtectedEnvironments.
         Another mutating policy or webhook wrote it: remove that policy or webhook.
@@ -3494,57 +3487,54 @@ admissionObjects:
         setting or changing it. If you did not write it, a mutating policy or webhook did: remove that policy or webhook.
       reason: Forbidden
     - expression: >-
-        ((!variables.agent)
-        || (!(request.operation in ["CREATE", "UPDATE"]))
-        || (request.resource.group == "kube-countersign.dev"))
-        || ((object.?metadata.labels.orValue({}).filter(key, key.matches("(^|[.])kube-countersign[.]dev/")
-        && !((key in ["kube-countersign.dev/agent", "kube-countersign.dev/made-by", "kube-countersign.dev/created-by",
+        !variables.agent
+        || !(request.operation in ["CREATE", "UPDATE"])
+        || request.resource.group == "kube-countersign.dev"
+        || (((object.?metadata.labels.orValue({})).filter(key, key.matches("(^|[.])kube-countersign[.]dev/")
+        && !(key in ["kube-countersign.dev/agent", "kube-countersign.dev/made-by", "kube-countersign.dev/created-by",
         "kube-countersign.dev/created-as", "kube-countersign.dev/protected", "kube-countersign.dev/accounts",
-        "kube-countersign.dev/kept", "kube-countersign.dev/aggregate-to-agent", "kube-countersign.dev/aggregate-to-webhook"])
-        || (key == "kube-countersign.dev/environments"
-        && !(request.resource.resource == "namespaces"
-        && request.resource.group == ""))
-        || (oldObject != null
-        && oldObject.?metadata.labels[?key] == optional.of(object.?metadata.labels.orValue({})[key])))) +
-        object.?metadata.annotations.orValue({}).filter(key, key.matches("(^|[.])kube-countersign[.]dev/")
-        && !((key in ["kube-countersign.dev/agent", "kube-countersign.dev/made-by", "kube-countersign.dev/created-by",
+        "kube-countersign.dev/kept", "kube-countersign.dev/aggregate-to-agent", "kube-countersign.dev/aggregate-to-webhook"]
+        || key == "kube-countersign.dev/environments"
+        && !variables.isNamespace
+        || oldObject != null
+        && (oldObject.?metadata.labels[?key]) == optional.of((object.?metadata.labels.orValue({}))[key])))) +
+        ((object.?metadata.annotations.orValue({})).filter(key, key.matches("(^|[.])kube-countersign[.]dev/")
+        && !(key in ["kube-countersign.dev/agent", "kube-countersign.dev/made-by", "kube-countersign.dev/created-by",
         "kube-countersign.dev/created-as", "kube-countersign.dev/protected", "kube-countersign.dev/accounts",
-        "kube-countersign.dev/kept", "kube-countersign.dev/aggregate-to-agent", "kube-countersign.dev/aggregate-to-webhook"])
-        || (key == "kube-countersign.dev/environments"
-        && !(request.resource.resource == "namespaces"
-        && request.resource.group == ""))
-        || (oldObject != null
-        && oldObject.?metadata.annotations[?key] == optional.of(object.?metadata.annotations.orValue({})[key]))))).size() == 0)
+        "kube-countersign.dev/kept", "kube-countersign.dev/aggregate-to-agent", "kube-countersign.dev/aggregate-to-webhook"]
+        || key == "kube-countersign.dev/environments"
+        && !variables.isNamespace
+        || oldObject != null
+        && (oldObject.?metadata.annotations[?key]) == optional.of((object.?metadata.annotations.orValue({}))[key]))))).size() ==
+        0
       message: Agents may not set Countersign's internal labels and annotations. Retry without them.
       reason: Forbidden
       messageExpression: >-
         "Agents may not set Countersign's internal labels and annotations. Retry without " +
-        (object.?metadata.labels.orValue({}).filter(key, key.matches("(^|[.])kube-countersign[.]dev/")
-        && !((key in ["kube-countersign.dev/agent", "kube-countersign.dev/made-by", "kube-countersign.dev/created-by",
+        (((object.?metadata.labels.orValue({})).filter(key, key.matches("(^|[.])kube-countersign[.]dev/")
+        && !(key in ["kube-countersign.dev/agent", "kube-countersign.dev/made-by", "kube-countersign.dev/created-by",
         "kube-countersign.dev/created-as", "kube-countersign.dev/protected", "kube-countersign.dev/accounts",
-        "kube-countersign.dev/kept", "kube-countersign.dev/aggregate-to-agent", "kube-countersign.dev/aggregate-to-webhook"])
-        || (key == "kube-countersign.dev/environments"
-        && !(request.resource.resource == "namespaces"
-        && request.resource.group == ""))
-        || (oldObject != null
-        && oldObject.?metadata.labels[?key] == optional.of(object.?metadata.labels.orValue({})[key])))) +
-        object.?metadata.annotations.orValue({}).filter(key, key.matches("(^|[.])kube-countersign[.]dev/")
-        && !((key in ["kube-countersign.dev/agent", "kube-countersign.dev/made-by", "kube-countersign.dev/created-by",
+        "kube-countersign.dev/kept", "kube-countersign.dev/aggregate-to-agent", "kube-countersign.dev/aggregate-to-webhook"]
+        || key == "kube-countersign.dev/environments"
+        && !variables.isNamespace
+        || oldObject != null
+        && (oldObject.?metadata.labels[?key]) == optional.of((object.?metadata.labels.orValue({}))[key])))) +
+        ((object.?metadata.annotations.orValue({})).filter(key, key.matches("(^|[.])kube-countersign[.]dev/")
+        && !(key in ["kube-countersign.dev/agent", "kube-countersign.dev/made-by", "kube-countersign.dev/created-by",
         "kube-countersign.dev/created-as", "kube-countersign.dev/protected", "kube-countersign.dev/accounts",
-        "kube-countersign.dev/kept", "kube-countersign.dev/aggregate-to-agent", "kube-countersign.dev/aggregate-to-webhook"])
-        || (key == "kube-countersign.dev/environments"
-        && !(request.resource.resource == "namespaces"
-        && request.resource.group == ""))
-        || (oldObject != null
-        && oldObject.?metadata.annotations[?key] == optional.of(object.?metadata.annotations.orValue({})[key])))))[0] + "."
+        "kube-countersign.dev/kept", "kube-countersign.dev/aggregate-to-agent", "kube-countersign.dev/aggregate-to-webhook"]
+        || key == "kube-countersign.dev/environments"
+        && !variables.isNamespace
+        || oldObject != null
+        && (oldObject.?metadata.annotations[?key]) == optional.of((object.?metadata.annotations.orValue({}))[key])))))[0] + "."
     auditAnnotations:
     - key: agent
       valueExpression: variables.agents.join(", ")
     - key: sponsor
       valueExpression: >-
-        variables.agents.map(name, ((variables.sponsors0.contains("\n" + name + "\t") ? variables.sponsors0.split("\n" + name +
-        "\t", 2)[1].split("\n", 2)[0].split("\t") : [])).join(', ') + (name in [] ? request.userInfo.?username.orValue("") :
-        '')).filter(text, text != "").join(", ")
+        variables.agents .map(name, ((variables.sponsors0.contains("\n" + name + "\t") ? variables.sponsors0.split("\n" + name +
+        "\t", 2)[1].split("\n", 2)[0].split("\t") : [])).join(", ") + (name in [] ? (request.userInfo.?username.orValue("")) :
+        "")) .filter(text, text != "").join(", ")
 - apiVersion: admissionregistration.k8s.io/v1
   kind: ValidatingAdmissionPolicyBinding
   metadata:
@@ -3777,72 +3767,72 @@ admissionObjects:
     matchConditions:
     - name: an-agent-or-a-mark
       expression: >-
-        (request.userInfo.?username.orValue("").startsWith("system:serviceaccount:")
-        && request.userInfo.?username.orValue("").split(":")[2] in ["agents"])
-        || (request.resource.resource == "namespaces"
+        ((request.userInfo.?username.orValue("").startsWith("system:serviceaccount:")
+        && request.userInfo.?username.orValue("").split(":")[2] in ["agents"]))
+        || ((request.resource.resource == "namespaces"
         && request.resource.group == "")
         || ((request.resource.resource == "namespaces"
-        && request.resource.group == "" ? ((((object == null ? "" :
-        object.metadata.?annotations["kube-countersign.dev/created-as"].orValue("")) != "")
-        && (!(request.resource.resource == "namespaces"
-        && request.resource.group == ""))
-        && (!(request.resource.resource + (request.resource.group == "" ? "" : "." + request.resource.group) + "/" +
+        && request.resource.group == "") ? (((object == null ? "" :
+        object.metadata.?annotations["kube-countersign.dev/created-as"].orValue("")) != ""
+        && !(request.resource.resource == "namespaces"
+        && request.resource.group == "")
+        && !(((request.resource.resource + (request.resource.group == "" ? "" : "." + request.resource.group)) + "/" +
         request.?namespace.orValue("") + (object.metadata.?name.orValue("") == "" ? "" : "/" +
-        object.metadata.?name.orValue("")) + "/").startsWith((object == null ? "" :
+        object.metadata.?name.orValue(""))) + "/").startsWith((object == null ? "" :
         object.metadata.?annotations["kube-countersign.dev/created-as"].orValue("")) + "/")) ? "" : (object == null ? "" :
         object.metadata.?annotations["kube-countersign.dev/created-by"].orValue(""))) != ((request.resource.resource ==
         "namespaces"
         && request.resource.group == "")
-        || ((oldObject != null
+        || (oldObject != null
         && ["kube-countersign.dev/agent", "kube-countersign.dev/made-by"].exists(key, key in
         oldObject.metadata.?labels.orValue({})))
-        && (!(((oldObject == null ? "" : oldObject.metadata.?annotations["kube-countersign.dev/created-as"].orValue("")) != "")
-        && (!(request.resource.resource == "namespaces"
-        && request.resource.group == ""))
-        && (!(request.resource.resource + (request.resource.group == "" ? "" : "." + request.resource.group) + "/" +
+        && !((oldObject == null ? "" : oldObject.metadata.?annotations["kube-countersign.dev/created-as"].orValue("")) != ""
+        && !(request.resource.resource == "namespaces"
+        && request.resource.group == "")
+        && !(((request.resource.resource + (request.resource.group == "" ? "" : "." + request.resource.group)) + "/" +
         request.?namespace.orValue("") + (oldObject.metadata.?name.orValue("") == "" ? "" : "/" +
-        oldObject.metadata.?name.orValue("")) + "/").startsWith((oldObject == null ? "" :
-        oldObject.metadata.?annotations["kube-countersign.dev/created-as"].orValue("")) + "/"))))) ? (oldObject == null ? "" :
-        oldObject.metadata.?annotations["kube-countersign.dev/created-by"].orValue("")) : ""))
-        || ((object == null ? "" : object.metadata.?labels["kube-countersign.dev/protected"].orValue("")) != (oldObject == null
-        ? "" : oldObject.metadata.?labels["kube-countersign.dev/protected"].orValue(""))
-        && request.userInfo.?username.orValue("") != "system:serviceaccount:countersign:countersign-operator") : ((object !=
+        oldObject.metadata.?name.orValue(""))) + "/").startsWith((oldObject == null ? "" :
+        oldObject.metadata.?annotations["kube-countersign.dev/created-as"].orValue("")) + "/")) ? (oldObject == null ? "" :
+        oldObject.metadata.?annotations["kube-countersign.dev/created-by"].orValue("")) : "")
+        || (object == null ? "" : object.metadata.?labels["kube-countersign.dev/protected"].orValue("")) != (oldObject == null ?
+        "" : oldObject.metadata.?labels["kube-countersign.dev/protected"].orValue(""))
+        && (request.userInfo.?username.orValue("")) != "system:serviceaccount:countersign:countersign-operator" : (object !=
         null
         && ["kube-countersign.dev/agent", "kube-countersign.dev/made-by"].exists(key, key in
-        object.metadata.?labels.orValue({})))
+        object.metadata.?labels.orValue({}))
         || (oldObject != null
         && ["kube-countersign.dev/agent", "kube-countersign.dev/made-by"].exists(key, key in
         oldObject.metadata.?labels.orValue({}))))
-        && (((((object == null ? "" : object.metadata.?annotations["kube-countersign.dev/created-as"].orValue("")) != "")
-        && (!(request.resource.resource == "namespaces"
-        && request.resource.group == ""))
-        && (!(request.resource.resource + (request.resource.group == "" ? "" : "." + request.resource.group) + "/" +
+        && ((((object == null ? "" : object.metadata.?annotations["kube-countersign.dev/created-as"].orValue("")) != ""
+        && !(request.resource.resource == "namespaces"
+        && request.resource.group == "")
+        && !(((request.resource.resource + (request.resource.group == "" ? "" : "." + request.resource.group)) + "/" +
         request.?namespace.orValue("") + (object.metadata.?name.orValue("") == "" ? "" : "/" +
-        object.metadata.?name.orValue("")) + "/").startsWith((object == null ? "" :
+        object.metadata.?name.orValue(""))) + "/").startsWith((object == null ? "" :
         object.metadata.?annotations["kube-countersign.dev/created-as"].orValue("")) + "/")) ? "" : (object == null ? "" :
         object.metadata.?annotations["kube-countersign.dev/created-by"].orValue(""))) != ((request.resource.resource ==
         "namespaces"
         && request.resource.group == "")
-        || ((oldObject != null
+        || (oldObject != null
         && ["kube-countersign.dev/agent", "kube-countersign.dev/made-by"].exists(key, key in
         oldObject.metadata.?labels.orValue({})))
-        && (!(((oldObject == null ? "" : oldObject.metadata.?annotations["kube-countersign.dev/created-as"].orValue("")) != "")
-        && (!(request.resource.resource == "namespaces"
-        && request.resource.group == ""))
-        && (!(request.resource.resource + (request.resource.group == "" ? "" : "." + request.resource.group) + "/" +
+        && !((oldObject == null ? "" : oldObject.metadata.?annotations["kube-countersign.dev/created-as"].orValue("")) != ""
+        && !(request.resource.resource == "namespaces"
+        && request.resource.group == "")
+        && !(((request.resource.resource + (request.resource.group == "" ? "" : "." + request.resource.group)) + "/" +
         request.?namespace.orValue("") + (oldObject.metadata.?name.orValue("") == "" ? "" : "/" +
-        oldObject.metadata.?name.orValue("")) + "/").startsWith((oldObject == null ? "" :
-        oldObject.metadata.?annotations["kube-countersign.dev/created-as"].orValue("")) + "/"))))) ? (oldObject == null ? "" :
-        oldObject.metadata.?annotations["kube-countersign.dev/created-by"].orValue("")) : ""))
-        || ((!has(object.metadata.uid)
-        && !(request.resource.group in ["", "admissionregistration.k8s.io", "apiextensions.k8s.io", "apiregistration.k8s.io",
+        oldObject.metadata.?name.orValue(""))) + "/").startsWith((oldObject == null ? "" :
+        oldObject.metadata.?annotations["kube-countersign.dev/created-as"].orValue("")) + "/")) ? (oldObject == null ? "" :
+        oldObject.metadata.?annotations["kube-countersign.dev/created-by"].orValue("")) : "")
+        || ((!has(object.metadata.uid))
+        && (!(request.resource.group in ["", "admissionregistration.k8s.io", "apiextensions.k8s.io", "apiregistration.k8s.io",
         "apps", "autoscaling", "batch", "certificates.k8s.io", "coordination.k8s.io", "discovery.k8s.io", "events.k8s.io",
         "flowcontrol.apiserver.k8s.io", "networking.k8s.io", "node.k8s.io", "policy", "rbac.authorization.k8s.io",
-        "resource.k8s.io", "scheduling.k8s.io", "storage.k8s.io", "storagemigration.k8s.io"]))
-        && (((object == null ? "" : object.metadata.?labels["kube-countersign.dev/agent"].orValue("")) == ""
-        && (oldObject == null ? "" : oldObject.metadata.?labels["kube-countersign.dev/agent"].orValue("")) != "")
-        || ((object == null ? "" : object.metadata.?labels["kube-countersign.dev/made-by"].orValue("")) == ""
-        && (oldObject == null ? "" : oldObject.metadata.?labels["kube-countersign.dev/made-by"].orValue("")) != ""))))))
+        "resource.k8s.io", "scheduling.k8s.io", "storage.k8s.io", "storagemigration.k8s.io"])))
+        && ((object == null ? "" : object.metadata.?labels["kube-countersign.dev/agent"].orValue("")) == ""
+        && (oldObject == null ? "" : oldObject.metadata.?labels["kube-countersign.dev/agent"].orValue("")) != ""
+        || (object == null ? "" : object.metadata.?labels["kube-countersign.dev/made-by"].orValue("")) == ""
+        && (oldObject == null ? "" : oldObject.metadata.?labels["kube-countersign.dev/made-by"].orValue("")) != ""))))
     variables:
     - name: agents
       expression: >-
@@ -3866,80 +3856,82 @@ admissionObjects:
         "volumes"]
     - name: isLabelled
       expression: >-
-        (object != null
+        object != null
         && ["kube-countersign.dev/agent", "kube-countersign.dev/made-by"].exists(key, key in
-        object.metadata.?labels.orValue({})))
+        object.metadata.?labels.orValue({}))
         || (oldObject != null
         && ["kube-countersign.dev/agent", "kube-countersign.dev/made-by"].exists(key, key in
         oldObject.metadata.?labels.orValue({})))
     - name: asker
-      expression: '(variables.agent ? "" : "person:") + request.userInfo.?username.orValue("")'
+      expression: '(variables.agent ? "" : "person:") + (request.userInfo.?username.orValue(""))'
     - name: sent
       expression: >-
-        (((object == null ? "" : object.metadata.?annotations["kube-countersign.dev/created-as"].orValue("")) != "")
-        && (!(request.resource.resource == "namespaces"
-        && request.resource.group == ""))
-        && (!(request.resource.resource + (request.resource.group == "" ? "" : "." + request.resource.group) + "/" +
+        ((object == null ? "" : object.metadata.?annotations["kube-countersign.dev/created-as"].orValue("")) != ""
+        && !(request.resource.resource == "namespaces"
+        && request.resource.group == "")
+        && !(((request.resource.resource + (request.resource.group == "" ? "" : "." + request.resource.group)) + "/" +
         request.?namespace.orValue("") + (object.metadata.?name.orValue("") == "" ? "" : "/" +
-        object.metadata.?name.orValue("")) + "/").startsWith((object == null ? "" :
+        object.metadata.?name.orValue(""))) + "/").startsWith((object == null ? "" :
         object.metadata.?annotations["kube-countersign.dev/created-as"].orValue("")) + "/")) ? "" : (object == null ? "" :
-        object.metadata.?annotations["kube-countersign.dev/created-by"].orValue("")))
+        object.metadata.?annotations["kube-countersign.dev/created-by"].orValue(""))
     - name: noted
       expression: >-
-        ((request.resource.resource == "namespaces"
+        (request.resource.resource == "namespaces"
         && request.resource.group == "")
-        || ((oldObject != null
+        || (oldObject != null
         && ["kube-countersign.dev/agent", "kube-countersign.dev/made-by"].exists(key, key in
         oldObject.metadata.?labels.orValue({})))
-        && (!(((oldObject == null ? "" : oldObject.metadata.?annotations["kube-countersign.dev/created-as"].orValue("")) != "")
-        && (!(request.resource.resource == "namespaces"
-        && request.resource.group == ""))
-        && (!(request.resource.resource + (request.resource.group == "" ? "" : "." + request.resource.group) + "/" +
+        && !((oldObject == null ? "" : oldObject.metadata.?annotations["kube-countersign.dev/created-as"].orValue("")) != ""
+        && !(request.resource.resource == "namespaces"
+        && request.resource.group == "")
+        && !(((request.resource.resource + (request.resource.group == "" ? "" : "." + request.resource.group)) + "/" +
         request.?namespace.orValue("") + (oldObject.metadata.?name.orValue("") == "" ? "" : "/" +
-        oldObject.metadata.?name.orValue("")) + "/").startsWith((oldObject == null ? "" :
-        oldObject.metadata.?annotations["kube-countersign.dev/created-as"].orValue("")) + "/"))))) ? (oldObject == null ? "" :
-        oldObject.metadata.?annotations["kube-countersign.dev/created-by"].orValue("")) : "")
+        oldObject.metadata.?name.orValue(""))) + "/").startsWith((oldObject == null ? "" :
+        oldObject.metadata.?annotations["kube-countersign.dev/created-as"].orValue("")) + "/")) ? (oldObject == null ? "" :
+        oldObject.metadata.?annotations["kube-countersign.dev/created-by"].orValue("")) : ""
     - name: writer
       expression: >-
         variables.agent
         && !has(request.subResource)
-        && !((request.operation in ["UPDATE"])
-        && (object.all(key, key == "metadata"
-        || (key in oldObject
-        && object[key] == oldObject[key])))
-        && (oldObject.all(key, key in object))
-        && (object.metadata.?finalizers == oldObject.metadata.?finalizers)
-        && (object.metadata.?ownerReferences == oldObject.metadata.?ownerReferences)
-        && ((object.metadata.?labels.orValue({}).all(key, key in oldObject.metadata.?labels.orValue({})
-        && oldObject.metadata.?labels.orValue({})[key] == object.metadata.?labels.orValue({})[key]))
-        && (oldObject.metadata.?labels.orValue({}).all(key, key in ["kube-countersign.dev/agent"]
-        || key in object.metadata.?labels.orValue({}))))
-        && ((object.metadata.?annotations.orValue({}).all(key, key in oldObject.metadata.?annotations.orValue({})
-        && oldObject.metadata.?annotations.orValue({})[key] == object.metadata.?annotations.orValue({})[key]))
-        && (oldObject.metadata.?annotations.orValue({}).all(key, key in ["kube-countersign.dev/created-by",
+        && !(request.operation == "UPDATE"
+        && object.all(key, key == "metadata"
+        || key in oldObject
+        && object[key] == oldObject[key])
+        && oldObject.all(key, key in object)
+        && object.metadata.?finalizers == oldObject.metadata.?finalizers
+        && object.metadata.?ownerReferences == oldObject.metadata.?ownerReferences
+        && ((object.metadata.?labels.orValue({})).all(key, key in (oldObject.metadata.?labels.orValue({}))
+        && (oldObject.metadata.?labels.orValue({}))[key] == (object.metadata.?labels.orValue({}))[key])
+        && (oldObject.metadata.?labels.orValue({})).all(key, key in ["kube-countersign.dev/agent"]
+        || key in (object.metadata.?labels.orValue({}))))
+        && ((object.metadata.?annotations.orValue({})).all(key, key in (oldObject.metadata.?annotations.orValue({}))
+        && (oldObject.metadata.?annotations.orValue({}))[key] == (object.metadata.?annotations.orValue({}))[key])
+        && (oldObject.metadata.?annotations.orValue({})).all(key, key in ["kube-countersign.dev/created-by",
         "kube-countersign.dev/created-as"]
-        || key in object.metadata.?annotations.orValue({}))))) ? variables.agents[0].find("^.{0,62}[A-Za-z0-9]") : ""
+        || key in (object.metadata.?annotations.orValue({}))))) ? variables.agents[0].find("^.{0,62}[A-Za-z0-9]") : ""
     - name: isExempt
-      expression: 'request.resource.resource + (request.resource.group == "" ? "" : "." + request.resource.group) in []'
+      expression: '(request.resource.resource + (request.resource.group == "" ? "" : "." + request.resource.group)) in []'
     - name: person
       expression: >-
         request.operation == "CREATE"
         && !variables.agent
         &&
-        !(request.userInfo.?username.orValue("").matches("^(?s:system:.*|arn:aws[a-z-]*:sts::[0-9]+:assumed-role/AWSServiceRoleForAmazonEKS/[^/]+|eks:(managed|addon-manager|node-manager)|eks:(cloud-controller-manager|network-policy-controller|vpc-resource-controller)|(aks|hcp)Service|service-[0-9]+@container-engine-robot[.]iam[.]gserviceaccount[.]com)$"))
+        (!(request.userInfo.?username.orValue("")).matches("^(?s:system:.*|arn:aws[a-z-]*:sts::[0-9]+:assumed-role/AWSServiceRoleForAmazonEKS/[^/]+|eks:(managed|addon-manager|node-manager)|eks:(cloud-controller-manager|network-policy-controller|vpc-resource-controller)|(aks|hcp)Service|service-[0-9]+@container-engine-robot[.]iam[.]gserviceaccount[.]com)$"))
         && (variables.isNamespace ? false : variables.isNoted
         && !variables.isExempt
         && namespaceObject != null
         && (false))
     - name: isCopy
       expression: >-
-        ((object == null ? "" : object.metadata.?annotations["kube-countersign.dev/created-as"].orValue("")) != "")
-        && (!(request.resource.resource == "namespaces"
-        && request.resource.group == ""))
-        && (!(request.resource.resource + (request.resource.group == "" ? "" : "." + request.resource.group) + "/" +
+        (object == null ? "" : object.metadata.?annotations["kube-countersign.dev/created-as"].orValue("")) != ""
+        && !(request.resource.resource == "namespaces"
+        && request.resource.group == "")
+        && !(((request.resource.resource + (request.resource.group == "" ? "" : "." + request.resource.group)) + "/" +
         request.?namespace.orValue("") + (object.metadata.?name.orValue("") == "" ? "" : "/" +
-        object.metadata.?name.orValue("")) + "/").startsWith((object == null ? "" :
-        object.metadata.?annotations["kube-countersign.dev/created-as"].orValue("")) + "/"))
+        object.metadata.?name.orValue(""))) + "/").startsWith((object == null ? "" :
+        object.metadata.?annotations["kube-countersign.dev/created-as"].orValue("")) + "/")
+    - name: newCreator
+      expression: 'object == null ? "" : object.metadata.?annotations["kube-countersign.dev/created-by"].orValue("")'
     - name: creator
       expression: >-
         !(variables.isNamespace
@@ -3951,70 +3943,68 @@ admissionObjects:
         && !variables.isExempt ? "requester" : !variables.isNamespace
         && !variables.isExempt
         && variables.sent == variables.asker
-        || variables.isCopy ? "request" : "nowhere") : (variables.isCopy
+        || variables.isCopy ? "request" : "nowhere") : variables.isCopy
         && (!variables.agent
         || object.metadata.?ownerReferences.orValue([]).size() > 0
-        || (object == null ? "" : object.metadata.?annotations["kube-countersign.dev/created-by"].orValue("")) == (oldObject ==
-        null ? "" : oldObject.metadata.?annotations["kube-countersign.dev/created-by"].orValue(""))
+        || variables.newCreator == (oldObject == null ? "" :
+        oldObject.metadata.?annotations["kube-countersign.dev/created-by"].orValue(""))
         && (object == null ? "" : object.metadata.?annotations["kube-countersign.dev/created-as"].orValue("")) == (oldObject ==
         null ? "" : oldObject.metadata.?annotations["kube-countersign.dev/created-as"].orValue(""))) ? "request" :
         variables.noted != ""
         && (variables.isNamespace
-        || (object == null ? "" : object.metadata.?annotations["kube-countersign.dev/created-by"].orValue("")) != ""
-        || !has(object.metadata.uid)
-        && variables.noted == variables.asker) ? "stored" : "nowhere")
+        || variables.newCreator != ""
+        || (!has(object.metadata.uid))
+        && variables.noted == variables.asker) ? "stored" : "nowhere"
     - name: annotations
       expression: >-
         {"kube-countersign.dev/created-by": string(variables.creator == "requester" ? variables.asker : variables.creator ==
-        "stored" ? variables.noted : variables.creator == "request" ? (object == null ? "" :
-        object.metadata.?annotations["kube-countersign.dev/created-by"].orValue("")) : ""), "kube-countersign.dev/created-as":
-        string(variables.isNamespace
+        "stored" ? variables.noted : variables.creator == "request" ? variables.newCreator : ""),
+        "kube-countersign.dev/created-as": string(variables.isNamespace
         || variables.creator in ["request", "nowhere"] ? (object == null ? "" :
         object.metadata.?annotations["kube-countersign.dev/created-as"].orValue("")) : variables.creator == "stored" ?
         (oldObject == null ? "" : oldObject.metadata.?annotations["kube-countersign.dev/created-as"].orValue("")) :
-        request.resource.resource + (request.resource.group == "" ? "" : "." + request.resource.group) + "/" +
+        ((request.resource.resource + (request.resource.group == "" ? "" : "." + request.resource.group)) + "/" +
         request.?namespace.orValue("") + (object.metadata.?name.orValue("") == "" ? "" : "/" +
-        object.metadata.?name.orValue(""))), "kube-countersign.dev/environments": string(variables.isNamespace
+        object.metadata.?name.orValue("")))), "kube-countersign.dev/environments": string(variables.isNamespace
         && variables.agent ? (oldObject == null ? "" :
         oldObject.metadata.?annotations["kube-countersign.dev/environments"].orValue("")) : (object == null ? "" :
         object.metadata.?annotations["kube-countersign.dev/environments"].orValue("")))}
     - name: keepsLabels
       expression: >-
-        (!variables.isNamespace
+        !variables.isNamespace
         && variables.creator == "stored"
-        && variables.noted != (object == null ? "" :
-        object.metadata.?annotations["kube-countersign.dev/created-by"].orValue("")))
-        || (!has(object.metadata.uid)
-        && !(request.resource.group in ["", "admissionregistration.k8s.io", "apiextensions.k8s.io", "apiregistration.k8s.io",
+        && variables.noted != variables.newCreator
+        || ((!has(object.metadata.uid))
+        && (!(request.resource.group in ["", "admissionregistration.k8s.io", "apiextensions.k8s.io", "apiregistration.k8s.io",
         "apps", "autoscaling", "batch", "certificates.k8s.io", "coordination.k8s.io", "discovery.k8s.io", "events.k8s.io",
         "flowcontrol.apiserver.k8s.io", "networking.k8s.io", "node.k8s.io", "policy", "rbac.authorization.k8s.io",
-        "resource.k8s.io", "scheduling.k8s.io", "storage.k8s.io", "storagemigration.k8s.io"]))
+        "resource.k8s.io", "scheduling.k8s.io", "storage.k8s.io", "storagemigration.k8s.io"])))
     - name: setsAgent
       expression: >-
-        (variables.writer != "")
-        && (!variables.isExempt)
+        variables.writer != ""
+        && !variables.isExempt
         && (request.operation == "CREATE"
         || !(!(request.resource.group in ["", "admissionregistration.k8s.io", "apiextensions.k8s.io", "apiregistration.k8s.io",
         "apps", "autoscaling", "batch", "certificates.k8s.io", "coordination.k8s.io", "discovery.k8s.io", "events.k8s.io",
         "flowcontrol.apiserver.k8s.io", "networking.k8s.io", "node.k8s.io", "policy", "rbac.authorization.k8s.io",
         "resource.k8s.io", "scheduling.k8s.io", "storage.k8s.io", "storagemigration.k8s.io"])))
-        && (!((object.metadata.?ownerReferences.orValue([]).size() > 0
-        || request.resource.resource in ["pods"]
-        && !(request.operation == "CREATE"))
-        && ((object == null ? "" : object.metadata.?labels["kube-countersign.dev/agent"].orValue("")) != "")))
+        && !((object.metadata.?ownerReferences.orValue([]).size() > 0
+        || request.resource.resource == "pods"
+        && request.operation != "CREATE")
+        && (object == null ? "" : object.metadata.?labels["kube-countersign.dev/agent"].orValue("")) != "")
     - name: namesJob
       expression: >-
-        (request.resource.group == "batch")
-        && (request.resource.resource in ["jobs"])
-        && (request.operation == "CREATE"
-        && variables.setsAgent)
-        && (object.metadata.?name.orValue("") != "")
-        && (object.metadata.?labels.orValue({}) == object.?spec.template.metadata.labels.orValue({}))
-        && (!object.?spec.manualSelector.orValue(false))
+        request.resource.group == "batch"
+        && request.resource.resource == "jobs"
+        && request.operation == "CREATE"
+        && variables.setsAgent
+        && object.metadata.?name.orValue("") != ""
+        && object.metadata.?labels.orValue({}) == object.?spec.template.metadata.labels.orValue({})
+        && !object.?spec.manualSelector.orValue(false)
     - name: labels
       expression: >-
         {"kube-countersign.dev/protected": string(variables.isNamespace
-        && !(request.userInfo.?username.orValue("") == "system:serviceaccount:countersign:countersign-operator") ? (oldObject ==
+        && (request.userInfo.?username.orValue("")) != "system:serviceaccount:countersign:countersign-operator" ? (oldObject ==
         null ? "" : oldObject.metadata.?labels["kube-countersign.dev/protected"].orValue("")) : (object == null ? "" :
         object.metadata.?labels["kube-countersign.dev/protected"].orValue(""))), "kube-countersign.dev/agent":
         string(variables.setsAgent ? variables.writer : variables.keepsLabels
@@ -4033,23 +4023,24 @@ admissionObjects:
     - patchType: JSONPatch
       jsonPatch:
         expression: >-
-          ((has(object.metadata.labels)
-          || variables.labels.all(key, variables.labels[key] == "") ? [] : [JSONPatch{op: 'add', path: '/metadata/labels', value:
-          {}}]) + variables.labels.map(key, object.metadata.?labels.orValue({})[?key].orValue("") != variables.labels[key],
-          variables.labels[key] == "" ? JSONPatch{op: 'remove', path: "/metadata/labels/" + jsonpatch.escapeKey(key)} :
-          JSONPatch{op: 'add', path: "/metadata/labels/" + jsonpatch.escapeKey(key), value: variables.labels[key]})) +
-          ((has(object.metadata.annotations)
-          || variables.annotations.all(key, variables.annotations[key] == "") ? [] : [JSONPatch{op: 'add', path:
-          '/metadata/annotations', value: {}}]) + variables.annotations.map(key,
-          object.metadata.?annotations.orValue({})[?key].orValue("") != variables.annotations[key], variables.annotations[key] ==
-          "" ? JSONPatch{op: 'remove', path: "/metadata/annotations/" + jsonpatch.escapeKey(key)} : JSONPatch{op: 'add', path:
-          "/metadata/annotations/" + jsonpatch.escapeKey(key), value: variables.annotations[key]})) + ((variables.writer != "")
-          && (request.operation in ["UPDATE"])
-          && (request.resource.resource in ["namespaces", "persistentvolumeclaims", "persistentvolumes",
-          "customresourcedefinitions"])
-          && (!has(object.metadata.finalizers))
-          && (has(oldObject.metadata.finalizers))
-          && (!has(oldObject.metadata.deletionTimestamp)) ? [JSONPatch{op: 'add', path: '/metadata/finalizers', value:
+          (((has(object.metadata.labels))
+          || (variables.labels).all(key, (variables.labels)[key] == "") ? [] : [JSONPatch{op: "add", path: "/metadata/labels",
+          value: {}}]) + (variables.labels).map(key, (object.metadata.?labels.orValue({}))[?key].orValue("") !=
+          (variables.labels)[key], (variables.labels)[key] == "" ? JSONPatch{op: "remove", path: "/metadata/labels/" +
+          jsonpatch.escapeKey(key)} : JSONPatch{op: "add", path: "/metadata/labels/" + jsonpatch.escapeKey(key), value:
+          (variables.labels)[key]})) + (((has(object.metadata.annotations))
+          || (variables.annotations).all(key, (variables.annotations)[key] == "") ? [] : [JSONPatch{op: "add", path:
+          "/metadata/annotations", value: {}}]) + (variables.annotations).map(key,
+          (object.metadata.?annotations.orValue({}))[?key].orValue("") != (variables.annotations)[key],
+          (variables.annotations)[key] == "" ? JSONPatch{op: "remove", path: "/metadata/annotations/" + jsonpatch.escapeKey(key)}
+          : JSONPatch{op: "add", path: "/metadata/annotations/" + jsonpatch.escapeKey(key), value: (variables.annotations)[key]}))
+          + (variables.writer != ""
+          && request.operation == "UPDATE"
+          && request.resource.resource in ["namespaces", "persistentvolumeclaims", "persistentvolumes",
+          "customresourcedefinitions"]
+          && !has(object.metadata.finalizers)
+          && has(oldObject.metadata.finalizers)
+          && !has(oldObject.metadata.deletionTimestamp) ? [JSONPatch{op: "add", path: "/metadata/finalizers", value:
           oldObject.metadata.finalizers.map(name, name)}] : [])
 - apiVersion: admissionregistration.k8s.io/v1
   kind: MutatingAdmissionPolicyBinding
@@ -4136,51 +4127,51 @@ admissionObjects:
     - name: role
       expression: '(object == null ? oldObject : object).?roleRef.name.orValue("")'
     validations:
-    - expression: '!((request.resource.group == "flowcontrol.apiserver.k8s.io") && (variables.agent))'
+    - expression: '!(request.resource.group == "flowcontrol.apiserver.k8s.io" && variables.agent)'
       message: >-
         Agents may not write FlowSchemas or PriorityLevelConfigurations, which can block other people's requests: ask the person
         you work for to do it.
       reason: Forbidden
     - expression: >-
-        !((request.resource.resource in ["mutatingwebhookconfigurations", "validatingwebhookconfigurations"])
-        && (variables.agent)
-        && (object != null
+        !(request.resource.resource in ["mutatingwebhookconfigurations", "validatingwebhookconfigurations"]
+        && variables.agent
+        && object != null
         && object.?webhooks.orValue([]).exists(hook, hook.?rules.orValue([]).exists(rule,
         rule.?apiGroups.orValue([]).exists(group, group in ["kube-countersign.dev", "authentication.k8s.io",
-        "authorization.k8s.io", "*"])))))
+        "authorization.k8s.io", "*"]))))
       message: >-
         Agents may not create webhooks for kube-countersign.dev, authentication.k8s.io or authorization.k8s.io, or for all API
         groups: name the groups that it needs, or ask the person you work for to do it.
       reason: Forbidden
     - expression: >-
-        !((request.resource.resource in ["mutatingwebhookconfigurations", "validatingwebhookconfigurations"])
-        && (variables.agent)
-        && (oldObject != null
+        !(request.resource.resource in ["mutatingwebhookconfigurations", "validatingwebhookconfigurations"]
+        && variables.agent
+        && oldObject != null
         && oldObject.?webhooks.orValue([]).exists(old, object == null
-        || !object.?webhooks.orValue([]).exists(new, new.name == old.name))))
+        || !object.?webhooks.orValue([]).exists(new, new.name == old.name)))
       message: >-
         Agents may not delete webhook configurations or remove webhooks from them, since the history cannot record that: ask the
         person you work for to do it.
       reason: Forbidden
-    - expression: '!((request.resource.group == "kube-countersign.dev") && (variables.agent))'
+    - expression: '!(request.resource.group == "kube-countersign.dev" && variables.agent)'
       message: >-
         Agents may not create, change or delete Reviewers, AgentIdentities or ProtectedEnvironments: ask the person you work for
         to do it.
       reason: Forbidden
     - expression: >-
-        !((request.resource.group == "rbac.authorization.k8s.io")
-        && ((variables.name == "countersign"
-        || variables.name.startsWith("countersign-"))
-        || (variables.role == "countersign"
-        || variables.role.startsWith("countersign-"))
-        || (object != null
-        && object.metadata.?labels.orValue({}).exists(key, key.startsWith("kube-countersign.dev/aggregate-")))
-        || (oldObject != null
-        && oldObject.metadata.?labels.orValue({}).exists(key, key.startsWith("kube-countersign.dev/aggregate-"))))
-        && (variables.agent))
+        !(request.resource.group == "rbac.authorization.k8s.io"
+        && (variables.name == "countersign"
+        || variables.name.startsWith("countersign-")
+        || variables.role == "countersign"
+        || variables.role.startsWith("countersign-")
+        || object != null
+        && object.metadata.?labels.orValue({}).exists(key, key.startsWith("kube-countersign.dev/aggregate-"))
+        || oldObject != null
+        && oldObject.metadata.?labels.orValue({}).exists(key, key.startsWith("kube-countersign.dev/aggregate-")))
+        && variables.agent)
       message: 'Agents may not change Countersign''s roles and their bindings: ask the person you work for to do it.'
       reason: Forbidden
-    - expression: '!((request.resource.group == "apiregistration.k8s.io") && (variables.agent))'
+    - expression: '!(request.resource.group == "apiregistration.k8s.io" && variables.agent)'
       message: 'Agents may not write APIServices, which can redirect any API to another server: ask the person you work for to do it.'
       reason: Forbidden
 - apiVersion: admissionregistration.k8s.io/v1
@@ -4244,9 +4235,9 @@ admissionObjects:
       message: 'Agents may not change Countersign''s own namespace or anything in it: ask the person you work for to do it.'
       reason: Forbidden
     - expression: >-
-        !((request.operation in ["DELETE"])
-        && (request.userInfo.?username.orValue("") != "system:serviceaccount:countersign:countersign-operator")
-        && (!((request.userInfo.?username.orValue("") in ["system:kube-controller-manager"]
+        request.operation != "DELETE"
+        || (request.userInfo.?username.orValue("")) == "system:serviceaccount:countersign:countersign-operator"
+        || (request.userInfo.?username.orValue("") in ["system:kube-controller-manager"]
         || request.userInfo.?username.orValue("").startsWith("system:serviceaccount:kube-system:")
         && request.userInfo.?username.orValue("").substring(34) in ["attachdetach-controller", "bootstrap-signer",
         "certificate-controller", "cloud-node-controller", "cloud-provider", "clusterrole-aggregation-controller",
@@ -4261,55 +4252,55 @@ admissionObjects:
         "selinux-warning-controller", "service-account-controller", "service-cidrs-controller", "service-controller",
         "statefulset-controller", "storage-version-garbage-collector", "storage-version-migrator-controller",
         "taint-eviction-controller", "token-cleaner", "ttl-after-finished-controller", "ttl-controller",
-        "validatingadmissionpolicy-status-controller", "volumeattributesclass-protection-controller"])))
-        && (["kube-countersign.dev/history", "kube-countersign.dev/kept", "kube-countersign.dev/change"].exists(key, key in
-        oldObject.metadata.?labels.orValue({})))
-        && (!(request.?options.orphanDependents.hasValue())))
+        "validatingadmissionpolicy-status-controller", "volumeattributesclass-protection-controller"])
+        || !["kube-countersign.dev/history", "kube-countersign.dev/kept", "kube-countersign.dev/change"].exists(key, key in
+        oldObject.metadata.?labels.orValue({}))
+        || (request.?options.orphanDependents.hasValue())
       message: >-
         Countersign needs this object for `undo`, although no pod uses it, and deletes it when it expires. Exclude the
         namespaces countersign and countersign-history from this job. To delete it now, run: kubectl countersign discard
       reason: Forbidden
     - expression: >-
-        !((request.operation in ["CREATE", "UPDATE"])
-        && (((request.resource.resource in ["configmaps"])
-        && (object.metadata.name.matches("^change-[0-9a-f]{12}$"))
-        && ((["kube-countersign.dev/history", "kube-countersign.dev/namespace", "kube-countersign.dev/second"].exists(key, !(key
+        !(request.operation in ["CREATE", "UPDATE"]
+        && (request.resource.resource == "configmaps"
+        && object.metadata.name.matches("^change-[0-9a-f]{12}$")
+        && (["kube-countersign.dev/history", "kube-countersign.dev/namespace", "kube-countersign.dev/second"].exists(key, (!(key
         in object.metadata.?labels.orValue({}))
         && (oldObject == null
         || key in oldObject.metadata.?labels.orValue({}))))
-        || (["kube-countersign.dev/change", "kube-countersign.dev/environments"].exists(key, !(key in
+        || ["kube-countersign.dev/change", "kube-countersign.dev/environments"].exists(key, (!(key in
         object.metadata.?annotations.orValue({}))
         && (oldObject == null
-        || key in oldObject.metadata.?annotations.orValue({}))))))
-        || ((request.resource.resource in ["secrets"])
-        && (object.metadata.name.matches("^change-[0-9a-f]{12}$"))
-        && (["kube-countersign.dev/change"].exists(key, !(key in object.metadata.?labels.orValue({}))
-        && (oldObject == null
-        || key in oldObject.metadata.?labels.orValue({})))))
-        || ((request.resource.resource in ["configmaps"])
-        && ((request.userInfo.?username.orValue("") == "system:serviceaccount:countersign:countersign-operator")
-        && (object.?data.record.orValue("").contains("\u0022volumes\u0022:[{")))
-        && ((["kube-countersign.dev/kept"].exists(key, !(key in object.metadata.?labels.orValue({}))
+        || key in oldObject.metadata.?annotations.orValue({})))))
+        || request.resource.resource == "secrets"
+        && object.metadata.name.matches("^change-[0-9a-f]{12}$")
+        && ["kube-countersign.dev/change"].exists(key, (!(key in object.metadata.?labels.orValue({}))
         && (oldObject == null
         || key in oldObject.metadata.?labels.orValue({}))))
-        || (["kube-countersign.dev/environments"].exists(key, !(key in object.metadata.?annotations.orValue({}))
+        || request.resource.resource == "configmaps"
+        && (request.userInfo.?username.orValue("")) == "system:serviceaccount:countersign:countersign-operator"
+        && (object.?data.record.orValue("")).contains('"volumes":[{')
+        && (["kube-countersign.dev/kept"].exists(key, (!(key in object.metadata.?labels.orValue({}))
         && (oldObject == null
-        || key in oldObject.metadata.?annotations.orValue({}))))))))
+        || key in oldObject.metadata.?labels.orValue({}))))
+        || ["kube-countersign.dev/environments"].exists(key, (!(key in object.metadata.?annotations.orValue({}))
+        && (oldObject == null
+        || key in oldObject.metadata.?annotations.orValue({})))))))
       message: >-
         Countersign cannot store this for `undo`, because a mutating webhook or policy removes Countersign's labels or
         annotations. Exclude the namespaces countersign and countersign-history from it.
       reason: Forbidden
     - expression: >-
-        !((request.operation in ["CREATE", "UPDATE"])
-        && (request.resource.group == "rbac.authorization.k8s.io")
-        && (request.resource.resource in ["rolebindings"])
-        && (request.namespace == "countersign-history")
-        && (!((object.roleRef.kind == "Role"
-        && object.roleRef.name.startsWith("countersign-"))
-        || (object.roleRef.kind == "ClusterRole"
-        && object.roleRef.name in ["system:deployer", "system:image-builder", "system:image-puller"])))
-        && (object.?subjects.orValue([]).exists(subject, oldObject == null
-        || !(subject in oldObject.?subjects.orValue([])))))
+        !(request.operation in ["CREATE", "UPDATE"]
+        && request.resource.group == "rbac.authorization.k8s.io"
+        && request.resource.resource == "rolebindings"
+        && request.namespace == "countersign-history"
+        && !(object.roleRef.kind == "Role"
+        && object.roleRef.name.startsWith("countersign-")
+        || object.roleRef.kind == "ClusterRole"
+        && object.roleRef.name in ["system:deployer", "system:image-builder", "system:image-puller"])
+        && object.?subjects.orValue([]).exists(subject, oldObject == null
+        || !(subject in oldObject.?subjects.orValue([]))))
       message: >-
         This RoleBinding could give access to the copies of Secrets from all namespaces. Exclude the namespaces countersign and
         countersign-history from the tool that creates it. To grant access on purpose, bind a Role whose name begins with
@@ -4382,59 +4373,69 @@ admissionObjects:
         && request.userInfo.?username.orValue("").split(":")[2] in ["agents"])
     - name: agent
       expression: (variables.agent0)
+    - name: byOperator
+      expression: (request.userInfo.?username.orValue("")) == "system:serviceaccount:countersign:countersign-operator"
+    - name: byWebhook
+      expression: (request.userInfo.?username.orValue("")) == "system:serviceaccount:countersign:countersign-webhook"
+    - name: subresource
+      expression: request.?subResource.orValue("")
     - name: oldNotes
       expression: 'oldObject == null ? {} : oldObject.metadata.?annotations.orValue({})'
     - name: newNotes
       expression: 'object == null ? {} : object.metadata.?annotations.orValue({})'
+    - name: outcome
+      expression: oldObject.?status.outcome.orValue("Pending")
+    - name: byRequester
+      expression: >-
+        oldObject.?spec.requester.username == optional.of((request.userInfo.?username.orValue("")))
+        && (oldObject.?spec.requester.agents.orValue([]).size() > 0
+        || !variables.agent)
+    - name: bySponsor
+      expression: >-
+        (request.userInfo.?username.orValue("")) in variables.oldNotes[?"kube-countersign.dev/sponsors"].orValue("").split("\n")
+        && !variables.agent
+    - name: withdraws
+      expression: >-
+        variables.newNotes[?"kube-countersign.dev/withdrawn-by"] == optional.of((request.userInfo.?username.orValue("")))
+        && (!("kube-countersign.dev/withdrawn-by" in variables.oldNotes)
+        && (variables.outcome == "Pending"
+        || variables.outcome == "Approved"
+        && oldObject.?spec.target.resource.orValue("") == "namespaces/write")
+        && (variables.byRequester
+        || variables.bySponsor)
+        || ("kube-countersign.dev/withdrawn-by" in variables.oldNotes ? variables.oldNotes[?"kube-countersign.dev/withdrawn-by"]
+        == oldObject.?spec.requester.username : variables.outcome == "Rejected")
+        && !variables.byRequester
+        && variables.bySponsor)
+    - name: explains
+      expression: >-
+        variables.byRequester
+        && (!("kube-countersign.dev/reason" in variables.oldNotes)
+        || variables.outcome == "Pending"
+        && oldObject.?status.approvals.orValue([]).size() == 0)
+        && variables.newNotes[?"kube-countersign.dev/reason"].orValue("").size() <= 500
     - name: free
       expression: >-
-        request.resource.resource in ["changerequests"] ? (request.userInfo.?username.orValue("") ==
-        "system:serviceaccount:countersign:countersign-webhook" ? (variables.newNotes[?"kube-countersign.dev/rejection"] !=
-        variables.oldNotes[?"kube-countersign.dev/rejection"] ? "kube-countersign.dev/rejection" :
-        variables.newNotes[?"kube-countersign.dev/uninstallation"] != variables.oldNotes[?"kube-countersign.dev/uninstallation"]
-        ? "kube-countersign.dev/uninstallation" : "kube-countersign.dev/meanwhile") :
-        (variables.newNotes[?"kube-countersign.dev/withdrawn-by"] == optional.of(request.userInfo.?username.orValue("")))
-        && (((!("kube-countersign.dev/withdrawn-by" in variables.oldNotes))
-        && ((oldObject.?status.outcome.orValue("Pending") == "Pending")
-        || ((oldObject.?status.outcome.orValue("Pending") == "Approved")
-        && (oldObject.?spec.target.resource.orValue("") == "namespaces/write")))
-        && (((oldObject.?spec.requester.username == optional.of(request.userInfo.?username.orValue("")))
-        && (oldObject.?spec.requester.agents.orValue([]).size() > 0
-        || !variables.agent))
-        || ((request.userInfo.?username.orValue("") in
-        variables.oldNotes[?"kube-countersign.dev/sponsors"].orValue("").split("\n"))
-        && (!variables.agent))))
-        || (("kube-countersign.dev/withdrawn-by" in variables.oldNotes ?
-        variables.oldNotes[?"kube-countersign.dev/withdrawn-by"] == oldObject.?spec.requester.username :
-        oldObject.?status.outcome.orValue("Pending") == "Rejected")
-        && (!((oldObject.?spec.requester.username == optional.of(request.userInfo.?username.orValue("")))
-        && (oldObject.?spec.requester.agents.orValue([]).size() > 0
-        || !variables.agent)))
-        && ((request.userInfo.?username.orValue("") in
-        variables.oldNotes[?"kube-countersign.dev/sponsors"].orValue("").split("\n"))
-        && (!variables.agent)))) ? "kube-countersign.dev/withdrawn-by" : ((oldObject.?spec.requester.username ==
-        optional.of(request.userInfo.?username.orValue("")))
-        && (oldObject.?spec.requester.agents.orValue([]).size() > 0
-        || !variables.agent))
-        && ((!("kube-countersign.dev/reason" in variables.oldNotes))
-        || ((oldObject.?status.outcome.orValue("Pending") == "Pending")
-        && (oldObject.?status.approvals.orValue([]).size() == 0)))
-        && (variables.newNotes[?"kube-countersign.dev/reason"].orValue("").size() <= 500) ? "kube-countersign.dev/reason" : "")
-        : ""
+        request.resource.resource != "changerequests" ? "" : variables.byWebhook ?
+        (variables.newNotes[?"kube-countersign.dev/rejection"] != variables.oldNotes[?"kube-countersign.dev/rejection"] ?
+        "kube-countersign.dev/rejection" : variables.newNotes[?"kube-countersign.dev/uninstallation"] !=
+        variables.oldNotes[?"kube-countersign.dev/uninstallation"] ? "kube-countersign.dev/uninstallation" :
+        "kube-countersign.dev/meanwhile") : variables.withdraws ? "kube-countersign.dev/withdrawn-by" : variables.explains ?
+        "kube-countersign.dev/reason" : ""
     - name: same
       expression: >-
-        (object.?spec == oldObject.?spec)
-        && ((object.?metadata.orValue({}).all(key, key in ["annotations", "managedFields"]
-        || oldObject.?metadata.orValue({})[?key] == object.?metadata.orValue({})[?key]))
-        && (oldObject.?metadata.orValue({}).all(key, key in ["annotations", "managedFields"]
-        || key in object.?metadata.orValue({}))))
-        && ((variables.newNotes.all(key, key == variables.free
-        || (key in variables.oldNotes
-        && variables.oldNotes[key] == variables.newNotes[key])))
-        && (variables.oldNotes.all(key, key == variables.free
-        || key in variables.newNotes)))
-        && ((object.metadata.?managedFields.orValue([]).all(entry, entry in oldObject.metadata.?managedFields.orValue([])
-        || entry.?fieldsV1.orValue({}).all(key4, entry.?fieldsV1.orValue({})[key4].all(key3,
+        object.?spec == oldObject.?spec
+        && ((object.?metadata.orValue({})).all(key, key in ["annotations", "managedFields"]
+        || (oldObject.?metadata.orValue({}))[?key] == (object.?metadata.orValue({}))[?key])
+        && (oldObject.?metadata.orValue({})).all(key, key in ["annotations", "managedFields"]
+        || key in (object.?metadata.orValue({}))))
+        && variables.newNotes.all(key, key == variables.free
+        || key in variables.oldNotes
+        && variables.oldNotes[key] == variables.newNotes[key])
+        && variables.oldNotes.all(key, key == variables.free
+        || key in variables.newNotes)
+        && (object.metadata.?managedFields.orValue([]).all(entry, entry in oldObject.metadata.?managedFields.orValue([])
+        || (entry.?fieldsV1.orValue({}).all(key4, entry.?fieldsV1.orValue({})[key4].all(key3,
         entry.?fieldsV1.orValue({})[key4][key3].all(key2, entry.?fieldsV1.orValue({})[key4][key3][key2].all(key1,
         entry.?fieldsV1.orValue({})[key4][key3][key2][key1].size() == 0))))))
         && ("%s".format([object.metadata.?managedFields.orValue([])]).size() <= (variables.free == "kube-countersign.dev/reason"
@@ -4444,25 +4445,22 @@ admissionObjects:
         "kube-countersign.dev/reason"] ? 0 : 4096)))
     validations:
     - expression: >-
-        (!(request.resource.resource in ["decisionlogsegments"]))
-        || (request.userInfo.?username.orValue("") == "system:serviceaccount:countersign:countersign-operator")
-        || ((request.userInfo.?username.orValue("") == "system:serviceaccount:countersign:countersign-webhook")
-        && (!(request.operation in ["DELETE"])))
+        request.resource.resource != "decisionlogsegments"
+        || variables.byOperator
+        || variables.byWebhook
+        && request.operation != "DELETE"
       message: Only Countersign writes and deletes the stored decision log. To read it, run `kubectl countersign log show --stored`.
       reason: Forbidden
-    - expression: >-
-        (!(request.resource.resource in ["changerequests"]))
-        || (!(request.operation in ["CREATE"]))
-        || (request.userInfo.?username.orValue("") == "system:serviceaccount:countersign:countersign-webhook")
+    - expression: request.resource.resource != "changerequests" || request.operation != "CREATE" || variables.byWebhook
       message: >-
         Only Countersign's webhook creates ChangeRequests, when it denies a change that requires approval. To request approval,
         run the command that makes the change.
       reason: Forbidden
     - expression: >-
-        (!((request.resource.resource in ["changerequests"])
-        && ((request.operation in ["UPDATE"])
-        && (request.?subResource.orValue("") == ""))))
-        || (variables.same)
+        request.resource.resource != "changerequests"
+        || request.operation != "UPDATE"
+        || variables.subresource != ""
+        || variables.same
       message: >-
         In a ChangeRequest, only the annotation kube-countersign.dev/reason may change. Only the requester may write it, with at
         most 500 characters. A stored reason may change only while the request is pending and has no approval. To withdraw a
@@ -4470,66 +4468,64 @@ admissionObjects:
         withdraw`.
       reason: Forbidden
     - expression: >-
-        (!((request.resource.resource in ["approvals"])
-        && ((request.operation in ["UPDATE"])
-        && (request.?subResource.orValue("") == ""))))
-        || (variables.same)
+        request.resource.resource != "approvals"
+        || request.operation != "UPDATE"
+        || variables.subresource != ""
+        || variables.same
       message: Nobody may change an Approval. To revoke it, reject its change request.
       reason: Forbidden
     - expression: >-
-        (!(request.?subResource.orValue("") == "status"))
-        || (request.userInfo.?username.orValue("") == "system:serviceaccount:countersign:countersign-operator")
-        || (((request.resource.resource in ["agentidentities"])
-        && (request.?subResource.orValue("") == "status"))
-        && ((object.?status.orValue({}).all(key, key == "suspension"
-        || (key in oldObject.?status.orValue({})
-        && oldObject.?status.orValue({})[key] == object.?status.orValue({})[key])))
-        && (oldObject.?status.orValue({}).all(key, key in object.?status.orValue({}))))
-        && (((object.?status.suspension == oldObject.?status.suspension)
-        && (request.?dryRun.orValue(false)))
-        || ((object.?status.suspension.by.orValue("") == request.userInfo.?username.orValue(""))
-        && (object.?status.suspension.id.orValue("") !=
-        oldObject.metadata.?annotations[?"suspension.kube-countersign.dev/resumed"].orValue("")))))
+        variables.subresource != "status"
+        || variables.byOperator
+        || (request.resource.resource == "agentidentities"
+        && request.?subResource.orValue("") == "status"
+        && object.?status.orValue({}).all(key, key == "suspension"
+        || key in oldObject.?status.orValue({})
+        && oldObject.?status.orValue({})[key] == object.?status.orValue({})[key])
+        && oldObject.?status.orValue({}).all(key, key in object.?status.orValue({}))
+        && (object.?status.suspension == oldObject.?status.suspension
+        && request.?dryRun.orValue(false)
+        || object.?status.suspension.by.orValue("") == (request.userInfo.?username.orValue(""))
+        && object.?status.suspension.id.orValue("") !=
+        (oldObject.metadata.?annotations[?"suspension.kube-countersign.dev/resumed"].orValue(""))))
       message: Only Countersign's operator writes the status of its objects. Change the spec instead.
       reason: Forbidden
     - expression: >-
-        (!((request.resource.resource in ["agentidentities"])
-        && (request.?subResource.orValue("") == "status")))
-        || (!((oldObject.?status.suspension.id.orValue("") != "")
-        && (oldObject.?status.suspension.id.orValue("") !=
-        oldObject.metadata.?annotations[?"suspension.kube-countersign.dev/resumed"].orValue(""))))
-        || (object.?status.suspension == oldObject.?status.suspension)
+        request.resource.resource != "agentidentities"
+        || request.?subResource.orValue("") != "status"
+        || !((oldObject.?status.suspension.id.orValue("")) != ""
+        && (oldObject.?status.suspension.id.orValue("")) !=
+        (oldObject.metadata.?annotations[?"suspension.kube-countersign.dev/resumed"].orValue("")))
+        || object.?status.suspension == oldObject.?status.suspension
       message: 'This agent is suspended already. Nobody may change or remove a suspension: end it with `kubectl countersign resume`.'
       reason: Forbidden
     - expression: >-
-        (!((request.resource.resource in ["protectedenvironments"])
-        && (request.?subResource.orValue("") == "status")
-        && (request.operation in ["UPDATE"])))
-        || ((oldObject.?status.lockdown.incident.orValue("") == "")
-        || (object.?status.lockdown.incident.orValue("") == oldObject.?status.lockdown.incident.orValue(""))
-        || (oldObject.?spec.lockdownLifted.orValue("") == oldObject.?status.lockdown.incident.orValue("")))
+        request.resource.resource != "protectedenvironments"
+        || variables.subresource != "status"
+        || request.operation != "UPDATE"
+        || oldObject.?status.lockdown.incident.orValue("") == ""
+        || object.?status.lockdown.incident.orValue("") == oldObject.?status.lockdown.incident.orValue("")
+        || oldObject.?spec.lockdownLifted.orValue("") == oldObject.?status.lockdown.incident.orValue("")
       message: >-
         A lockdown ends only when spec.lockdownLifted names its incident. A lockdown denies agents' protected changes after
         tampering. To end it, do not edit the status: in the ProtectedEnvironment named default, copy status.lockdown.incident
         to spec.lockdownLifted. If you did not change the status, a mutating policy or webhook did: remove that policy or
         webhook.
       reason: Forbidden
-    - expression: >-
-        (!(request.operation in ["DELETE"]))
-        || (request.userInfo.?username.orValue("") == "system:serviceaccount:countersign:countersign-operator")
+    - expression: request.operation != "DELETE" || variables.byOperator
       message: >-
         Only Countersign's operator deletes ChangeRequests and Approvals, some time after the change request has ended. To end a
         pending one, withdraw or reject it.
       reason: Forbidden
     - expression: >-
-        (!((request.resource.resource in ["protectedenvironments"])
-        && (request.?subResource.orValue("") == "")))
-        || ((object.?spec.glass.orValue({}) == {})
-        || (object.?spec.glass.orValue({}) == (oldObject == null ? {} : oldObject.?spec.glass.orValue({}))))
+        request.resource.resource != "protectedenvironments"
+        || variables.subresource != ""
+        || object.?spec.glass.orValue({}) == {}
+        || object.?spec.glass.orValue({}) == (oldObject == null ? {} : oldObject.?spec.glass.orValue({}))
         ||
-        ((!(request.userInfo.?username.orValue("").matches("^(?s:system:.*|arn:aws[a-z-]*:sts::[0-9]+:assumed-role/AWSServiceRoleForAmazonEKS/[^/]+|eks:(managed|addon-manager|node-manager)|eks:(cloud-controller-manager|network-policy-controller|vpc-resource-controller)|(aks|hcp)Service|service-[0-9]+@container-engine-robot[.]iam[.]gserviceaccount[.]com)$")))
+        (!(request.userInfo.?username.orValue("")).matches("^(?s:system:.*|arn:aws[a-z-]*:sts::[0-9]+:assumed-role/AWSServiceRoleForAmazonEKS/[^/]+|eks:(managed|addon-manager|node-manager)|eks:(cloud-controller-manager|network-policy-controller|vpc-resource-controller)|(aks|hcp)Service|service-[0-9]+@container-engine-robot[.]iam[.]gserviceaccount[.]com)$"))
         &&
-        (authorizer.group("kube-countersign.dev").resource('protectedenvironments').name("default").check("break-glass").allowed()))
+        authorizer.group("kube-countersign.dev").resource("protectedenvironments").name("default").check("break-glass").allowed()
       message: >-
         Only a human with the verb break-glass on protectedenvironments.kube-countersign.dev may use break-glass. Cluster
         administrators have that verb; for others, bind the ClusterRole countersign-break-glass. A username that begins with
@@ -4589,7 +4585,7 @@ admissionObjects:
     matchConditions:
     - name: not-a-built-in-controller
       expression: >-
-        !((request.userInfo.?username.orValue("") in ["system:kube-controller-manager"]
+        !(request.userInfo.?username.orValue("") in ["system:kube-controller-manager"]
         || request.userInfo.?username.orValue("").startsWith("system:serviceaccount:kube-system:")
         && request.userInfo.?username.orValue("").substring(34) in ["attachdetach-controller", "bootstrap-signer",
         "certificate-controller", "cloud-node-controller", "cloud-provider", "clusterrole-aggregation-controller",
@@ -4604,21 +4600,21 @@ admissionObjects:
         "selinux-warning-controller", "service-account-controller", "service-cidrs-controller", "service-controller",
         "statefulset-controller", "storage-version-garbage-collector", "storage-version-migrator-controller",
         "taint-eviction-controller", "token-cleaner", "ttl-after-finished-controller", "ttl-controller",
-        "validatingadmissionpolicy-status-controller", "volumeattributesclass-protection-controller"]))
+        "validatingadmissionpolicy-status-controller", "volumeattributesclass-protection-controller"])
     variables:
     - name: left
       expression: >-
-        request.resource.resource == "namespaces"
-        && request.resource.group == ""
+        (request.resource.resource == "namespaces"
+        && request.resource.group == "")
         && oldObject != null
-        && object.metadata.?labels.orValue({}) != oldObject.metadata.?labels.orValue({}) ? [""].filter(name, name != "") : []
+        && object.metadata.?labels.orValue({}) != oldObject.metadata.?labels.orValue({}) ? ([""].filter(name, name != "")) : []
     - name: warnings
       expression: '{"": ""}'
     validations:
     - expression: >-
-        !((request.resource.resource in ["reviewers"])
-        && ((request.operation in ["DELETE"])
-        || (object.?spec.keys.orValue([]).size() == 0))
+        !(request.resource.resource == "reviewers"
+        && (request.operation == "DELETE"
+        || object.?spec.keys.orValue([]).size() == 0)
         && oldObject.metadata.name in variables.warnings)
       message: Too few reviewers are left to approve a new Reviewer. Register another one before you remove this one.
       messageExpression: '"countersign: without " + oldObject.metadata.name + "," + variables.warnings[oldObject.metadata.name]'
@@ -4628,21 +4624,21 @@ admissionObjects:
         "countersign: this takes the namespace " + object.metadata.name + " out of " + variables.left.join(", ") + ". If you did
         not mean to change its labels, a mutating policy or webhook did."
     - expression: >-
-        !((request.resource.resource in ["persistentvolumes"])
-        && ((object == null ? "" :
-        object.metadata.?annotations["kube-countersign.dev/kept"].orValue("")).matches("\u0022policy\u0022:\u0022(Delete|Recycle)\u0022[^{}]*[}]$"))
-        && ((object == null ? "" :
-        object.metadata.?annotations["kube-countersign.dev/kept"].orValue("")).matches("\u0022(setOn\u0022:\u0022[^\u0022]|released\u0022:\u0022|record\u0022:\u0022)"))
-        && (object.spec.persistentVolumeReclaimPolicy == "Retain")
-        && (object.spec == oldObject.spec)
-        && (object.metadata.?labels == oldObject.metadata.?labels)
-        && (object.metadata.?finalizers == oldObject.metadata.?finalizers)
-        && (object.metadata.?ownerReferences == oldObject.metadata.?ownerReferences)
-        && ((object.metadata.annotations.all(key, key == "kubectl.kubernetes.io/last-applied-configuration"
-        || (key in oldObject.metadata.?annotations.orValue({})
-        && oldObject.metadata.?annotations.orValue({})[key] == object.metadata.annotations[key])))
-        && (oldObject.metadata.?annotations.orValue({}).all(key, key == "kubectl.kubernetes.io/last-applied-configuration"
-        || key in object.metadata.annotations))))
+        !(request.resource.resource == "persistentvolumes"
+        && (object == null ? "" :
+        object.metadata.?annotations["kube-countersign.dev/kept"].orValue("")).matches('"policy":"(Delete|Recycle)"[^{}]*[}]$')
+        && (object == null ? "" :
+        object.metadata.?annotations["kube-countersign.dev/kept"].orValue("")).matches('"(setOn":"[^"]|released":"|record":")')
+        && object.spec.persistentVolumeReclaimPolicy == "Retain"
+        && object.spec == oldObject.spec
+        && object.metadata.?labels == oldObject.metadata.?labels
+        && object.metadata.?finalizers == oldObject.metadata.?finalizers
+        && object.metadata.?ownerReferences == oldObject.metadata.?ownerReferences
+        && object.metadata.annotations.all(key, key == "kubectl.kubernetes.io/last-applied-configuration"
+        || key in oldObject.metadata.?annotations.orValue({})
+        && oldObject.metadata.?annotations.orValue({})[key] == object.metadata.annotations[key])
+        && oldObject.metadata.?annotations.orValue({}).all(key, key == "kubectl.kubernetes.io/last-applied-configuration"
+        || key in object.metadata.annotations))
       message: >-
         countersign: this volume's Retain is temporary. When Countersign's retention ends, the disk is deleted unless a PVC uses
         it. To keep it permanently, a person can run: kubectl patch pv NAME -p
@@ -4703,11 +4699,11 @@ admissionObjects:
     matchConditions:
     - name: a-kept-volume-or-the-operator
       expression: >-
-        ((oldObject == null ? "" : oldObject.metadata.?labels["kube-countersign.dev/kept"].orValue("")) != "")
-        || ((object == null ? "" : object.metadata.?labels["kube-countersign.dev/kept"].orValue("")) != "")
-        || ((oldObject == null ? "" : oldObject.metadata.?annotations["kube-countersign.dev/kept"].orValue("")) != "")
-        || ((object == null ? "" : object.metadata.?annotations["kube-countersign.dev/kept"].orValue("")) != "")
-        || (request.userInfo.?username.orValue("") == "system:serviceaccount:countersign:countersign-operator")
+        (oldObject == null ? "" : oldObject.metadata.?labels["kube-countersign.dev/kept"].orValue("")) != ""
+        || (object == null ? "" : object.metadata.?labels["kube-countersign.dev/kept"].orValue("")) != ""
+        || (oldObject == null ? "" : oldObject.metadata.?annotations["kube-countersign.dev/kept"].orValue("")) != ""
+        || (object == null ? "" : object.metadata.?annotations["kube-countersign.dev/kept"].orValue("")) != ""
+        || ((request.userInfo.?username.orValue("")) == "system:serviceaccount:countersign:countersign-operator")
     variables:
     - name: agent0
       expression: >-
@@ -4723,22 +4719,25 @@ admissionObjects:
       expression: 'object == null ? {} : object.metadata.?labels.orValue({})'
     - name: newAnnotations
       expression: 'object == null ? {} : object.metadata.?annotations.orValue({})'
+    - name: ourLabel
+      expression: 'oldObject == null ? "" : oldObject.metadata.?labels["kube-countersign.dev/kept"].orValue("")'
+    - name: ourAnnotation
+      expression: 'oldObject == null ? "" : oldObject.metadata.?annotations["kube-countersign.dev/kept"].orValue("")'
+    - name: byOperator
+      expression: (request.userInfo.?username.orValue("")) == "system:serviceaccount:countersign:countersign-operator"
     - name: isProvisionedAndBound
       expression: >-
-        ((oldObject == null ? "" : oldObject.metadata.?labels["kube-countersign.dev/kept"].orValue("")) != "")
-        && (oldObject.?status.phase.orValue("") == "Bound")
-        && (!has(oldObject.metadata.deletionTimestamp))
-        && ("pv.kubernetes.io/provisioned-by" in variables.oldAnnotations)
-        && ((oldObject.?spec.persistentVolumeReclaimPolicy.orValue("") == "Delete")
-        || (((oldObject == null ? "" :
-        oldObject.metadata.?annotations["kube-countersign.dev/kept"].orValue("")).contains('"setOn":"' +
-        oldObject.metadata.?uid.orValue("") + '"'))
-        && ((oldObject == null ? "" :
-        oldObject.metadata.?annotations["kube-countersign.dev/kept"].orValue("")).matches('"policy":"Delete"[^{}]*[}]$'))))
+        variables.ourLabel != ""
+        && oldObject.?status.phase.orValue("") == "Bound"
+        && !has(oldObject.metadata.deletionTimestamp)
+        && "pv.kubernetes.io/provisioned-by" in variables.oldAnnotations
+        && (oldObject.?spec.persistentVolumeReclaimPolicy.orValue("") == "Delete"
+        || variables.ourAnnotation.contains('"setOn":"' + oldObject.metadata.?uid.orValue("") + '"')
+        && variables.ourAnnotation.matches('"policy":"Delete"[^{}]*[}]$'))
     - name: mayDelete
       expression: >-
-        (request.userInfo.?username.orValue("") == "system:serviceaccount:countersign:countersign-operator")
-        || ((request.userInfo.?username.orValue("") in ["system:kube-controller-manager"]
+        variables.byOperator
+        || (request.userInfo.?username.orValue("") in ["system:kube-controller-manager"]
         || request.userInfo.?username.orValue("").startsWith("system:serviceaccount:kube-system:")
         && request.userInfo.?username.orValue("").substring(34) in ["attachdetach-controller", "bootstrap-signer",
         "certificate-controller", "cloud-node-controller", "cloud-provider", "clusterrole-aggregation-controller",
@@ -4753,84 +4752,77 @@ admissionObjects:
         "selinux-warning-controller", "service-account-controller", "service-cidrs-controller", "service-controller",
         "statefulset-controller", "storage-version-garbage-collector", "storage-version-migrator-controller",
         "taint-eviction-controller", "token-cleaner", "ttl-after-finished-controller", "ttl-controller",
-        "validatingadmissionpolicy-status-controller", "volumeattributesclass-protection-controller"]))
-        || ((request.userInfo.?username.orValue("") == "system:serviceaccount:longhorn-system:longhorn-service-account")
-        && (oldObject.?spec.csi.driver.orValue("") == "driver.longhorn.io")
-        && (!variables.agent))
+        "validatingadmissionpolicy-status-controller", "volumeattributesclass-protection-controller"])
+        || (request.userInfo.?username.orValue("")) == "system:serviceaccount:longhorn-system:longhorn-service-account"
+        && oldObject.?spec.csi.driver.orValue("") == "driver.longhorn.io"
+        && !variables.agent
     validations:
-    - expression: (!(request.operation in ["DELETE"])) || (!variables.isProvisionedAndBound) || (variables.mayDelete)
+    - expression: request.operation != "DELETE" || !variables.isProvisionedAndBound || variables.mayDelete
       message: >-
         Countersign retains the disk of this bound PersistentVolume for undo, so deleting the volume would orphan its disk.
         Delete only its PVC, if that still exists. The volume and its disk follow when the retention ends.
       reason: Forbidden
     - expression: >-
-        (!(request.operation in ["DELETE"]))
-        || ((oldObject == null ? "" : oldObject.metadata.?labels["kube-countersign.dev/kept"].orValue("")) == "")
-        || (((oldObject == null ? "" : oldObject.metadata.?labels["kube-countersign.dev/kept"].orValue("")) == "always")
-        && ((oldObject.?status.phase.orValue("") == "Bound")
-        || (oldObject.?spec.persistentVolumeReclaimPolicy.orValue("") != "Retain")
-        || ((oldObject == null ? "" :
-        oldObject.metadata.?annotations["kube-countersign.dev/kept"].orValue("")).endsWith('"policy":"Retain"}'))))
-        || (variables.isProvisionedAndBound)
-        || (variables.mayDelete)
+        request.operation != "DELETE"
+        || variables.ourLabel == ""
+        || variables.ourLabel == "always"
+        && (oldObject.?status.phase.orValue("") == "Bound"
+        || oldObject.?spec.persistentVolumeReclaimPolicy.orValue("") != "Retain"
+        || variables.ourAnnotation.endsWith('"policy":"Retain"}'))
+        || variables.isProvisionedAndBound
+        || variables.mayDelete
       message: >-
         Countersign retains this PersistentVolume so that its deleted PVC can be restored. Deleting only the PersistentVolume
         would orphan its disk. To delete both permanently, a person can run: kubectl countersign discard
       reason: Forbidden
       messageExpression: >-
         "Countersign retains this PersistentVolume so that its deleted PVC can be restored. Deleting only the PersistentVolume
-        would orphan its disk. To delete both permanently, a person can run: kubectl countersign discard " + ((oldObject == null
-        ? "" : oldObject.metadata.?labels["kube-countersign.dev/kept"].orValue("")) == "always" ?
-        string(oldObject.metadata.name) : ((oldObject == null ? "" :
-        oldObject.metadata.?annotations["kube-countersign.dev/kept"].orValue("")) +
+        would orphan its disk. To delete both permanently, a person can run: kubectl countersign discard " + (variables.ourLabel
+        == "always" ? string(oldObject.metadata.name) : (variables.ourAnnotation +
         '"record":"NAME"').split('"record":"')[1].split('"')[0])
     - expression: >-
-        (request.operation in ["DELETE"])
-        || (((object == null ? "" : object.metadata.?labels["kube-countersign.dev/kept"].orValue("")) == (oldObject == null ? ""
-        : oldObject.metadata.?labels["kube-countersign.dev/kept"].orValue("")))
-        && ((object == null ? "" : object.metadata.?annotations["kube-countersign.dev/kept"].orValue("")) == (oldObject == null
-        ? "" : oldObject.metadata.?annotations["kube-countersign.dev/kept"].orValue(""))))
-        || (!variables.agent)
+        request.operation == "DELETE"
+        || (object == null ? "" : object.metadata.?labels["kube-countersign.dev/kept"].orValue("")) == variables.ourLabel
+        && (object == null ? "" : object.metadata.?annotations["kube-countersign.dev/kept"].orValue("")) ==
+        variables.ourAnnotation
+        || !variables.agent
       message: >-
         Agents may not write the label or annotation kube-countersign.dev/kept, which Countersign sets on the volumes that it
         retains. Retry without changing them.
       reason: Forbidden
     - expression: >-
-        (!(request.operation in ["UPDATE"]))
-        || (!(request.userInfo.?username.orValue("") == "system:serviceaccount:countersign:countersign-operator"))
-        || ((object.?spec.accessModes == oldObject.?spec.accessModes)
-        && (object.?spec.capacity == oldObject.?spec.capacity)
-        && (object.?spec.mountOptions == oldObject.?spec.mountOptions)
-        && (object.?spec.nodeAffinity == oldObject.?spec.nodeAffinity)
-        && (object.?spec.storageClassName == oldObject.?spec.storageClassName)
-        && (object.?spec.volumeAttributesClassName == oldObject.?spec.volumeAttributesClassName)
-        && (object.?spec.volumeMode == oldObject.?spec.volumeMode)
-        && (object.?spec.claimRef.apiVersion == oldObject.?spec.claimRef.apiVersion)
-        && (object.?spec.claimRef.fieldPath == oldObject.?spec.claimRef.fieldPath)
-        && (object.?spec.claimRef.kind == oldObject.?spec.claimRef.kind)
-        && (object.?spec.claimRef.name == oldObject.?spec.claimRef.name)
-        && (object.?spec.claimRef.namespace == oldObject.?spec.claimRef.namespace)
-        && (object.metadata.?finalizers.orValue([]) == oldObject.metadata.?finalizers.orValue([]))
-        && (object.metadata.?ownerReferences.orValue([]) == oldObject.metadata.?ownerReferences.orValue([]))
-        && ((variables.newLabels.all(key, key == "kube-countersign.dev/kept"
-        || (key in variables.oldLabels
-        && variables.oldLabels[key] == variables.newLabels[key])))
-        && (variables.oldLabels.all(key, key == "kube-countersign.dev/kept"
-        || key in variables.newLabels)))
-        && ((variables.newAnnotations.all(key, key == "kube-countersign.dev/kept"
-        || (key in variables.oldAnnotations
-        && variables.oldAnnotations[key] == variables.newAnnotations[key])))
-        && (variables.oldAnnotations.all(key, key == "kube-countersign.dev/kept"
-        || key in variables.newAnnotations))))
+        request.operation != "UPDATE"
+        || !variables.byOperator
+        || object.?spec.accessModes == oldObject.?spec.accessModes
+        && object.?spec.capacity == oldObject.?spec.capacity
+        && object.?spec.mountOptions == oldObject.?spec.mountOptions
+        && object.?spec.nodeAffinity == oldObject.?spec.nodeAffinity
+        && object.?spec.storageClassName == oldObject.?spec.storageClassName
+        && object.?spec.volumeAttributesClassName == oldObject.?spec.volumeAttributesClassName
+        && object.?spec.volumeMode == oldObject.?spec.volumeMode
+        && object.?spec.claimRef.apiVersion == oldObject.?spec.claimRef.apiVersion
+        && object.?spec.claimRef.fieldPath == oldObject.?spec.claimRef.fieldPath
+        && object.?spec.claimRef.kind == oldObject.?spec.claimRef.kind
+        && object.?spec.claimRef.name == oldObject.?spec.claimRef.name
+        && object.?spec.claimRef.namespace == oldObject.?spec.claimRef.namespace
+        && object.metadata.?finalizers.orValue([]) == oldObject.metadata.?finalizers.orValue([])
+        && object.metadata.?ownerReferences.orValue([]) == oldObject.metadata.?ownerReferences.orValue([])
+        && variables.newLabels.all(key, key == "kube-countersign.dev/kept"
+        || key in variables.oldLabels
+        && variables.oldLabels[key] == variables.newLabels[key])
+        && variables.oldLabels.all(key, key == "kube-countersign.dev/kept"
+        || key in variables.newLabels)
+        && variables.newAnnotations.all(key, key == "kube-countersign.dev/kept"
+        || key in variables.oldAnnotations
+        && variables.oldAnnotations[key] == variables.newAnnotations[key])
+        && variables.oldAnnotations.all(key, key == "kube-countersign.dev/kept"
+        || key in variables.newAnnotations)
       message: >-
         Countersign's operator may change only the reclaim policy of a PersistentVolume, the UID in its claimRef, and
         Countersign's own label and annotation. A mutating policy or webhook changed more in the same request: remove that
         policy or webhook.
       reason: Forbidden
-    - expression: >-
-        (request.?subResource.orValue("") == "")
-        || (!(request.userInfo.?username.orValue("") == "system:serviceaccount:countersign:countersign-operator"))
-        || (request.?dryRun.orValue(false))
+    - expression: request.?subResource.orValue("") == "" || !variables.byOperator || request.?dryRun.orValue(false)
       message: Countersign's operator may write the status of a PersistentVolume only in a dry run.
       reason: Forbidden
 - apiVersion: admissionregistration.k8s.io/v1
@@ -4870,10 +4862,10 @@ admissionObjects:
         scope: '*'
     validations:
     - expression: >-
-        !((object.?status.phase.orValue("") == "Released")
-        && (oldObject.?status.phase.orValue("") != "Released")
-        && ((object.spec.persistentVolumeReclaimPolicy != "Retain")
-        || (request.userInfo.?username.orValue("") == "system:serviceaccount:countersign:countersign-operator")))
+        object.?status.phase.orValue("") != "Released"
+        || oldObject.?status.phase.orValue("") == "Released"
+        || object.spec.persistentVolumeReclaimPolicy == "Retain"
+        && (request.userInfo.?username.orValue("")) != "system:serviceaccount:countersign:countersign-operator"
       message: >-
         Countersign holds this PersistentVolume until its operator has set it to Retain, so that its disk is not deleted. If
         Countersign no longer runs, set spec.persistentVolumeReclaimPolicy to Retain yourself, or remove the label
@@ -4995,14 +4987,15 @@ admissionObjects:
     matchConditions:
     - name: a-reviewer
       expression: >-
-        (!(request.userInfo.?username.orValue("").matches("^(?s:system:.*|arn:aws[a-z-]*:sts::[0-9]+:assumed-role/AWSServiceRoleForAmazonEKS/[^/]+|eks:(managed|addon-manager|node-manager)|eks:(cloud-controller-manager|network-policy-controller|vpc-resource-controller)|(aks|hcp)Service|service-[0-9]+@container-engine-robot[.]iam[.]gserviceaccount[.]com)$")))
+        (!(request.userInfo.?username.orValue("")).matches("^(?s:system:.*|arn:aws[a-z-]*:sts::[0-9]+:assumed-role/AWSServiceRoleForAmazonEKS/[^/]+|eks:(managed|addon-manager|node-manager)|eks:(cloud-controller-manager|network-policy-controller|vpc-resource-controller)|(aks|hcp)Service|service-[0-9]+@container-engine-robot[.]iam[.]gserviceaccount[.]com)$"))
         && (request.userInfo.?username.orValue("").lowerAscii() in ["alice@example.com", "bob@example.com",
         "carol@example.com"])
     variables:
     - name: name
       expression: >-
-        request.resource.resource in ["secrets"] ? (object.?type.orValue("") == "kubernetes.io/service-account-token" ?
-        object.metadata.?annotations[?"kubernetes.io/service-account.name"].orValue("") : "") : request.?name.orValue("")
+        request.resource.resource != "secrets" ? request.?name.orValue("") : object.?type.orValue("") ==
+        "kubernetes.io/service-account-token" ? object.metadata.?annotations[?"kubernetes.io/service-account.name"].orValue("")
+        : ""
     - name: account
       expression: >-
         {"username": dyn("system:serviceaccount:" + request.namespace + ":" + variables.name), "groups":
@@ -5022,7 +5015,7 @@ admissionObjects:
         variables.sponsored0.split("\n" + request.userInfo.?username.orValue("").lowerAscii() + "\t", 2)[1].split("\n",
         2)[0].split("\t") : [])
     validations:
-    - expression: (variables.name == "") || (variables.agents.size() == 0) || (variables.agents.exists(name, name in variables.sponsored))
+    - expression: variables.name == "" || variables.agents.size() == 0 || variables.agents.exists(name, name in variables.sponsored)
       message: >-
         Reviewers may not get tokens of agents that other people run, since they could then approve their own requests. Ask a
         sponsor of this agent to start it, or start your own agent. To see its sponsors (the people who run it), run: kubectl

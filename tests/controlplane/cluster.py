@@ -357,10 +357,6 @@ class Cluster(RunningCluster):
             lambda: [record for record in self.decisions() if "decision" in record], what, matches
         )
 
-    def wait_for_audit_event(self, what: str, matches: Callable[[Json], bool]) -> Json:
-        """Returns the newest matching audit event."""
-        return _wait_for_newest_match(self.audit, what, matches)
-
     def count_webhook_requests(self) -> float:
         """Returns how many requests have reached the webhook, summed over its replicas."""
         counted = [

@@ -1,13 +1,10 @@
 """The steps of `make up` and `make down`, which are the same for both kinds of cluster."""
 
-import shlex
 import shutil
-import sys
 import time
 from collections.abc import Iterator, Mapping
 from contextlib import contextmanager
 from dataclasses import replace
-from pathlib import Path
 from typing import Any
 
 from tests.controlplane import cache, chart, files, kubeconfig, reruns, state
@@ -137,7 +134,6 @@ def format_next_steps(layout: Layout, kind: state.Kind) -> str:
     """Returns the commands that a user may want to run next."""
     folder = layout.state.relative_to(ROOT) if layout.state.is_relative_to(ROOT) else layout.state
     kubectl = f"{folder}/bin/kubectl --kubeconfig {folder}"
-    programs = shlex.quote(f"{layout.bin}:{Path(sys.executable).parent}")
     return "\n".join(
         [
             "",
@@ -146,7 +142,6 @@ def format_next_steps(layout: Layout, kind: state.Kind) -> str:
             f"  as admin     {kubectl}/kubeconfig get protectedenvironments.kube-countersign.dev",
             f"  as an agent  {kubectl}/users/kiro.kubeconfig delete namespace agents",
             "  as people    the same with users/alice (sponsor, cluster-admin), users/bob, users/carol (reviewers)",
-            f'  the plugin   export PATH={programs}:"$PATH"',
             f"  keys         {folder}/ssh/{{alice,bob,carol}}      logs  {folder}/logs/      end  make down",
         ]
     )

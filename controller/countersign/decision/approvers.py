@@ -1,4 +1,4 @@
-"""Who may approve a change request: a second person, not just a second username (invariant 3).
+"""Who may approve a change request: a second person (invariant "people, not usernames").
 
 A Reviewer may approve unless they are the requester, one of its sponsors, an agent or a machine.
 Their vote then counts for each environment whose teams and key types it satisfies.

@@ -189,7 +189,7 @@ def _find_namespaces_losing_data(
 def find_environments_exited_by_label_change(
     relabel: NamespaceRelabel, snapshot: Snapshot
 ) -> Environments:
-    """The environments that a namespace would leave because of its new labels (invariant 10)."""
+    """The environments that a namespace's new labels leave (invariant "removing protection")."""
     name = relabel.target.name
     before = snapshot.covering.find_for_namespace(name, relabel.before)
     return tuple(each for each in before if not each.covers_namespace(name, relabel.after))

@@ -1,7 +1,8 @@
 """The admission decision: one pure function of all known facts.
 
-It denies by default (invariant 1). Its verdict is not yet the answer: the webhook can still deny an
-allowed change (webhook/allows.py), and allows some dry runs that lack approval.
+It denies by default (invariant "denied unless a rule allows it"). Its verdict is not yet the
+answer: the webhook can still deny an allowed change (webhook/allows.py), and allows some dry runs
+that lack approval.
 """
 
 from collections.abc import Mapping

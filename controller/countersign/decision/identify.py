@@ -1,6 +1,6 @@
 """Identifies the requester as an agent, a human or a machine.
 
-Only the admission request's `userInfo` counts (invariant 5).
+Only the admission request's `userInfo` counts (invariant "the requester's identity").
 """
 
 import json
@@ -393,7 +393,7 @@ def _has_group_or_extra_condition(subject: Subject) -> bool:
     """Whether the subject also requires groups or `extra` values.
 
     Other users may then have the same username, and an approval for this agent must not cover them
-    (invariant 2).
+    (invariant "one act").
     """
     return bool(subject.groups or subject.extra)
 

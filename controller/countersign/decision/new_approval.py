@@ -1,7 +1,7 @@
 """Validates an Approval when it is created, so that a reviewer learns at once why it is wrong.
 
-Every decision verifies the stored Approvals again (invariant 4). Only the checks on who creates the
-Approval happen here alone, because a stored Approval does not name its creator.
+Every decision verifies the stored Approvals again (invariant "current keys"). Only the checks on
+who creates the Approval happen here alone, because a stored Approval does not name its creator.
 """
 
 from datetime import datetime

@@ -208,7 +208,7 @@ def determine_state(
 ) -> RequestState:
     """Like `evaluate_change_request`, for approvals that are counted already.
 
-    The status can end a request, but never approve one (invariant 24).
+    The status can end a request, but never approve one (invariant "what has ended stays ended").
     """
     # This comes first, since a rejection may have been too late to stop the change.
     if seen.done and (tally.quorum_at or request.approved):
@@ -429,7 +429,7 @@ def _collect_votes(
 def explain_extra_approval(
     requester: Requester, snapshot: Snapshot, who: Actor | None
 ) -> ExtraApproval | None:
-    """Says why an approver might be behind the request without our knowing (invariant 3), if at all.
+    """Why an approver might secretly be behind the request (invariant "people, not usernames").
 
     That is so for four kinds of requester:
 

@@ -23,7 +23,7 @@ class Operation(StrEnum):
 
 @dataclass(frozen=True, slots=True)
 class UserInfo:
-    """The requester, as the API server authenticated it. Nothing else counts (invariant 5)."""
+    """The requester, as the API server authenticated it (invariant "the requester's identity")."""
 
     username: str
     uid: str = ""

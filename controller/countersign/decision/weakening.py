@@ -1,4 +1,4 @@
-"""Finds the parts of a change that remove protection (invariant 10).
+"""Finds the parts of a change that remove protection (invariant "removing protection").
 
 It compares two versions of an AgentIdentity, Reviewer or ProtectedEnvironment.
 """

@@ -331,7 +331,8 @@ class ChangeEvaluator:
         """Whether the match conditions have room for an AgentIdentity, after all older ones.
 
         The operator leaves out one that does not fit (policies/shards.py). It does not widen the
-        conditions, because other users' requests would then depend on the webhook (invariant 8).
+        conditions, because other users' requests would then depend on the webhook (invariant "fail
+        closed").
         """
         name = identity.meta.name
         if stored := snapshot.identities.get(name):

@@ -97,7 +97,7 @@ _MAX_OBJECT_NAMES: Final = 5
 _MAX_LISTED_LOSSES: Final = 10
 _TIMEOUT_SECONDS: Final = 10.0
 
-_Loss = tuple[float, Loss, str]
+type _Loss = tuple[float, Loss, str]
 """The size to sort by, the loss, and the name of the claim's volume."""
 
 

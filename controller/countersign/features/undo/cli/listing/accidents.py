@@ -24,7 +24,7 @@ from countersign.features.undo.history.kinds import DEFINITIONS
 _LONGEST_PAUSE: Final = timedelta(minutes=1)
 _LONGEST_SERIES: Final = timedelta(minutes=30)  # A cleanup tool may never pause.
 
-Roots = Sequence[HistoryEntry]
+type Roots = Sequence[HistoryEntry]
 """The roots of one accident, the latest first."""
 
 

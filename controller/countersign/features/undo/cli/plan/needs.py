@@ -78,8 +78,8 @@ class _Target(NamedTuple):
     is_required: bool
 
 
-_Targets = Iterator[_Target]
-_Rule = Callable[[ObjectLocation, JsonObject, Kinds], _Targets]
+type _Targets = Iterator[_Target]
+type _Rule = Callable[[ObjectLocation, JsonObject, Kinds], _Targets]
 
 _JOBS: Final = "jobs.batch"
 _WORKLOADS: Final = (

@@ -16,7 +16,7 @@ from countersign.kube.words import format_truncated_list
 _MAX_LISTED: Final = 5
 
 
-Detail = str | ObjectLocation | Sequence[str]
+type Detail = str | ObjectLocation | Sequence[str]
 
 
 class Rerun(Enum):

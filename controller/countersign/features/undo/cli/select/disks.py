@@ -46,7 +46,7 @@ class Disk(NamedTuple):
         return f"PVC {self.claim}, {self.size} (volume {self.name})"
 
 
-ChooseDisk = Callable[[Sequence[Disk]], Disk]
+type ChooseDisk = Callable[[Sequence[Disk]], Disk]
 """Returns the one of a PVC name's disks that the user means. Raises CountersignError."""
 
 

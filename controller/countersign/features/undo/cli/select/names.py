@@ -78,7 +78,7 @@ class UnusableName(NamedTuple):
     explanation: str
 
 
-Meaning = DeletionInHistory | RetainedDisks | DeletionWithRecord | LatestChange | UnusableName
+type Meaning = DeletionInHistory | RetainedDisks | DeletionWithRecord | LatestChange | UnusableName
 
 
 def decide_name(
