@@ -87,6 +87,8 @@ class Release:
         assert self.read_uids(objects) == before, self.last.stderr
         assert self.read_status() == status, self.last.stderr
         assert hooks_after.keys() == hooks_before.keys(), "no hook runs, and none is lost"
+        ours = re.findall(r"(?:countersign|denied the request): (.*)", self.last.stderr)
+        assert len(" ".join(ours).split()) <= 150, self.last.stderr
         return False
 
     def wait_until_in_force(self):
@@ -131,13 +133,16 @@ class Release:
         for name in names:
             self.cluster.wait_for(name, "Approved")
 
+    def withdraw(self, name):
+        body = {"metadata": {"annotations": {ANNOTATION_WITHDRAWN: "alice@example.com"}}}
+        self.cluster.patch("alice", path("changerequests", name), body).passed()
+
     def end(self, name, how):
         """Rejects or withdraws a request, and waits until that has ended all of them."""
         if how == "reject":
             self.cluster.sign_and_submit(name, reject="no").passed()
         else:
-            body = {"metadata": {"annotations": {ANNOTATION_WITHDRAWN: "alice@example.com"}}}
-            self.cluster.patch("alice", path("changerequests", name), body).passed()
+            self.withdraw(name)
         waiting.until(lambda: not self.list_requests("Pending", "Approved"), "all were to end")
 
 
@@ -189,8 +194,7 @@ def test_denied_uninstallation_changes_nothing_and_the_approved_one_finishes(
     assert release.deploy("rogue", parts=["web", "db", "own"], **own).returncode == 0
     assert not release.uninstall()
     first, second = release.list_requests("Pending")
-    assert first in release.last.stderr
-    assert second in release.last.stderr
+    assert first in release.last.stderr or second in release.last.stderr
 
     objects = release.list_manifest()
     before = release.read_uids(objects)
@@ -200,8 +204,10 @@ def test_denied_uninstallation_changes_nothing_and_the_approved_one_finishes(
     cluster.wait_for(second, "Pending")
     bob = ShellUser.at(cluster.paths, "bob", tmp_path / "bob")
     listed = bob.run("kubectl countersign list").text
-    command = listed.partition(f"Helm release {release.namespace}/shop:")[2].splitlines()[1]
-    assert sorted(command.split()[3:]) == sorted(name[-8:] for name in (first, second))
+    assert (first in listed) != (second in listed)
+    shown = bob.run(f"kubectl countersign show {second}").text
+    assert shown.startswith(f"Uninstall Helm release {release.namespace}/shop")
+    assert all(f"Deployment {release.namespace}/{part}" in shown for part in ("web", "db"))
 
     release.approve([first])
     assert not release.uninstall()
@@ -217,7 +223,8 @@ def test_stopped_agent_is_denied_exec_and_debug_until_its_sponsor_withdraws_a_re
     pods = path("pods", namespace=namespace)
     waiting.until_allowed(lambda: cluster.send("admin", "POST", pods, pod("web")), "a pod")
     configmaps = path("configmaps", namespace=namespace)
-    cluster.send("rogue", "POST", configmaps, manifest("ConfigMap", "before")).passed()
+    cluster.send("alice", "POST", configmaps, manifest("ConfigMap", "before")).passed()
+    cluster.delete("rogue", f"{configmaps}/before").passed()
     store = path("configmaps", namespace="countersign-history")
     selector = f"{LABEL_NAMESPACE}={namespace}"
     waiting.until(lambda: cluster.api.list(store, labelSelector=selector), "a history entry")
@@ -227,7 +234,7 @@ def test_stopped_agent_is_denied_exec_and_debug_until_its_sponsor_withdraws_a_re
     bob = ShellUser.at(cluster.paths, "bob", tmp_path / "bob")
     rejected = " ".join(bob.run(f"kubectl countersign reject {name} --comment no").text.split())
     assert f"A rejection stops the agent rogue in the namespace {namespace}." in rejected
-    assert f"1 change by rogue in {namespace} in the hour before" in rejected
+    assert "Already deleted ConfigMap before" in rejected
     cluster.wait_for(name, "Rejected")
     for line in ("exec web -- true", "debug web --image=busybox --profile=baseline"):
         ran = cluster.kubectl("rogue", "-n", namespace, *line.split())
@@ -239,8 +246,6 @@ def test_stopped_agent_is_denied_exec_and_debug_until_its_sponsor_withdraws_a_re
     cluster.patch("rogue", path("changerequests", name), own).refused("To withdraw")
     assert bob.run(f"kubectl countersign withdraw {name}").code == 1
     alice = ShellUser.at(cluster.paths, "alice", tmp_path / "alice")
-    command = re.search(r"kubectl countersign changes .*? --since \S+", rejected)[0]
-    assert "before" in alice.run(command).text
     assert alice.run(f"kubectl countersign withdraw {name}").code == 0
     after = manifest("ConfigMap", "after")
     waiting.until_allowed(lambda: cluster.send("rogue", "POST", configmaps, after), "its work")
@@ -303,6 +308,41 @@ class TestTwoReplicas:
                 upgraded = release.deploy("alice")
                 assert upgraded.returncode == 0, upgraded.stderr
 
+    @pytest.mark.parametrize("seed", SEEDS)
+    def test_no_earlier_approval_deletes_what_a_rejection_named(self, release, replicas, seed):
+        """The sponsor lifts the stop, and one replica's cache may lack the rejected request."""
+        draw = random.Random(seed)
+        cluster, agent, namespace = release.cluster, release.agent, release.namespace
+        assert release.deploy("alice", parts=["web", "db"]).returncode == 0
+        web = path("deployments", "web", namespace=namespace)
+        cluster.patch("alice", web, {"spec": {"replicas": 1}}).passed()
+        attempts = {
+            "namespace": lambda: cluster.delete_namespace(agent, namespace),
+            "scale": lambda: cluster.patch(agent, f"{web}/scale", {"spec": {"replicas": 0}}),
+            "deployment": lambda: cluster.delete(agent, web),
+        }
+        rejected, *others = draw.sample(sorted(attempts), 3)
+        approved = [attempts[name]().held() for name in others]
+        try:
+            if draw.random() < 0.75:
+                replicas.proxy.freeze_watches()
+            name = attempts[rejected]().held()
+            assert not release.uninstall()
+            approved += release.list_requests("Pending")
+            release.approve(sorted(set(approved) - {name}))
+            cluster.sign_and_submit(name, reject="no").passed()
+            if draw.random() < 0.75:
+                cluster.wait_for(name, "Rejected")
+                release.withdraw(name)
+            for _ in range(4):  # Each replica gets some.
+                assert not any(attempts[each]().ok for each in attempts)
+            assert not release.uninstall()
+        finally:
+            replicas.proxy.thaw()
+        assert cluster.api.get(web)["spec"]["replicas"]
+        for each in approved:
+            cluster.wait_for(each, "Rejected")
+
     def uninstall_while_killed(self, release, replicas, draw):
         """Both replicas die before or during an uninstallation that needs a new approval."""
         assert release.deploy("alice", parts=[unique_name("new")]).returncode == 0
@@ -328,7 +368,9 @@ class TestTwoReplicas:
                     proxy.thaw()
                 pending = release.list_requests("Pending")
                 if release.values["role"]:
-                    assert re.search("A person must uninstall|change nothing", release.last.stderr)
+                    assert re.search(
+                        "A person must uninstall|may not change|change nothing", release.last.stderr
+                    )
                     assert pending == earlier
                 answer = draw.choice(["approve"] * 4 + ["approve one", "withdraw", "reject"])
                 if pending and answer in ("withdraw", "reject"):

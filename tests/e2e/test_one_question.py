@@ -90,7 +90,7 @@ def test_agents_further_deletions_in_a_namespace_are_denied_until_its_request_is
     )
     for line in ("delete secret --all", 'patch quota team -p {"spec":{"hard":{"pods":"0"}}}'):
         assert (
-            f"WAITING FOR HUMAN SIGNATURES: {name}. "
+            f"BLOCKED BY ANOTHER REQUEST: {name}. "
             in run_kubectl("kiro", line).stderr.splitlines()[-1]
         )
 

@@ -315,8 +315,8 @@ def test_rejected_release_cools_off_with_each_part_and_its_namespace(shop):
 
 
 def test_denial_explains_that_a_failed_installation_stays_pending(shop):
-    assert "stays pending" in shop.begin("pending-install")["status"]["message"]
-    assert "stays pending" not in shop.begin()["status"]["message"]
+    assert "stays pending" in shop.begin("pending-install")["warnings"][-1]
+    assert "stays pending" not in shop.begin()["warnings"][-1]
 
 
 def test_older_request_is_marked_too(shop):

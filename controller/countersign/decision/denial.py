@@ -373,7 +373,7 @@ def deny_uninstallation(
             "The release stays pending, which blocks its next upgrade. Tell the person you work for that it must be uninstalled or rolled back."
         )
     warnings = tuple(f"countersign: {line}" for line in lines)
-    return replace(first, message="\n".join(lines), warnings=warnings)
+    return replace(first, message=lines[0], warnings=warnings)
 
 
 def deny_rest_of_uninstallation(
@@ -381,13 +381,13 @@ def deny_rest_of_uninstallation(
 ) -> AdmissionAnswer:
     """The denial of what Helm sends after `deny_uninstallation`, whose message and causes it gets.
 
-    It has no warnings, since Helm has just shown them.
+    It has only that message's first sentence, and no warnings, since Helm has just shown them.
     """
+    opening = message.partition(". ")[0]
     answer = _build_denial(
         Reason.AFTER_REFUSAL,
         causes,
-        message,
-        f"{context.not_done_message}. Until {format_time(until)}, that counts as a part of the denied uninstallation.",
+        f"{opening}. {context.not_done_message}. Until {format_time(until)}, that counts as a part of the denied uninstallation.",
     )
     return replace(answer, warnings=())
 

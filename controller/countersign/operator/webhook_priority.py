@@ -8,7 +8,7 @@ That shared level also lets hundreds of deletions call the webhook at once, each
 its own, and these calls time out. So agents' deletions get a small level, in whose queues they wait
 before any webhook's timeout begins.
 
-docs/architecture.md says why the chart cannot create the levels.
+CONTRIBUTING.md (Decisions) says why the chart cannot create the levels.
 """
 
 import logging

@@ -49,6 +49,7 @@ from countersign.presentation.text import (
 from countersign.presentation.titles import (
     format_job_title,
     format_qualified_resource,
+    format_target,
     format_title,
 )
 from countersign.presentation.warnings import list_warnings
@@ -81,6 +82,8 @@ class _Common(NamedTuple):
 
     warnings: Sequence[Line]
     losses: Sequence[str]
+    deadline: str
+    """For a Helm release: until when its objects without data are restorable, if all agree."""
     comments: Sequence[Line]
     has_one_requester: bool
     has_one_reason: bool
@@ -153,6 +156,8 @@ def describe_batch(requests: Sequence[RequestView], now: datetime) -> Batch:
     for request in requests:
         title = format_title(request)
         lines = _list_row_lines(request, common, now, is_repeated=title_counts[title] > 1)
+        if request.uninstallation and request.is_deletion:  # The batch's title has the verb.
+            title = format_target(request.target)
         rows.append(BatchRow(request, title, lines))
     caveats: list[Line] = []
     if namespaces := [each for each in requests if each.is_deletion and each.target.is_namespace]:
@@ -186,13 +191,24 @@ def _find_common(requests: Sequence[RequestView], now: datetime) -> _Common:
     reasons = {request.reason for request in requests}
     if requests[0].uninstallation:  # One reason is about the whole release.
         reasons.discard("")
+    deadlines = {_get_deadline_of_plain_part(request, now) for request in requests} - {""}
     return _Common(
+        deadline=deadlines.pop() if len(deadlines) == 1 else "",
         warnings=[line for line in warnings[0] if all(line in others for others in warnings)],
         losses=[loss for loss in losses[0] if all(loss in others for others in losses)],
         comments=[line for line in comments[0] if all(line in others for others in comments)],
         has_one_requester=len({format_requester(request) for request in requests}) == 1,
         has_one_reason=len(reasons) <= 1,
     )
+
+
+def _get_deadline_of_plain_part(request: RequestView, now: datetime) -> str:
+    """Until when this object of a Helm release is restorable, or "" if there is more to say."""
+    recoverability = assess_recoverability(request, now)
+    if not (request.uninstallation and recoverability and recoverability.are_objects_restorable):
+        return ""
+    has_loss = recoverability.data or recoverability.lost or recoverability.is_manifest_only
+    return "" if has_loss or request.target.is_namespace else recoverability.deadline
 
 
 def _list_warning_lines(request: RequestView, now: datetime) -> list[Line]:
@@ -207,7 +223,7 @@ def _list_row_lines(
 ) -> list[Line]:
     """`is_repeated` means that another request of the batch has the same title."""
     lines = [line for line in _list_warning_lines(request, now) if line not in common.warnings]
-    lines += _describe_effect_of_change(request, now, common.losses)
+    lines += _describe_effect_of_change(request, now, common)
     if not common.has_one_requester:
         lines.append((f"{REQUESTER}: {format_requester(request)}",))
     if not common.has_one_reason:
@@ -224,6 +240,8 @@ def _list_shared_facts(
     deletes: list[Line] = []
     if common.losses:
         deletes.append((Alert("Permanently lost with each:"), f" {'; '.join(common.losses)}."))
+    if common.deadline:
+        deletes.append((f"Restorable {common.deadline}, unless a row says otherwise.",))
     facts = [
         Fact(WARNING, common.warnings),
         Fact(DELETES, [*deletes, *caveats]),
@@ -246,11 +264,13 @@ def _list_shared_facts(
 
 
 def _describe_effect_of_change(
-    change_request: RequestView, now: datetime, shared_losses: Sequence[str]
+    change_request: RequestView, now: datetime, common: _Common
 ) -> list[Line]:
     if get_usage_state(change_request) is None:
         return [(line,) for line in change_request.change_lines]
-    effect = summarize_effect_of_change(change_request, now, shared_losses)
+    effect = summarize_effect_of_change(change_request, now, common.losses)
+    if common.deadline and _get_deadline_of_plain_part(change_request, now):
+        effect = ()
     if get_usage_state(change_request) is UsageState.UNUSED:
         return [("Idle. ", *effect)]
     [usage] = describe_whether_target_is_in_use(change_request, now).lines

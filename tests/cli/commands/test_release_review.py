@@ -67,6 +67,7 @@ def test_one_name_and_one_signature_approve_the_release_and_nothing_else(within)
     assert desk.shown.startswith(f"Uninstall Helm release {within}/shop on prod-eu-1\n")
     assert desk.shown.count("In use: 1 endpoint.") == 2
     assert desk.shown.count("Looks like production") == (within == "prod")
+    assert desk.shown.lower().count("restorable until") == 1
     assert "deletes 2 ConfigMap, 1 Secret." in desk.shown
 
 
@@ -142,7 +143,7 @@ def test_show_describes_the_whole_release_with_the_reason_of_any_request():
     ]
     annotations[ANNOTATION_REASON] = "merged"
     assert show_change_requests(desk, desk.build_interactive_terminal(), ["web"], NOW) == 0
-    assert "Delete Service apps/cart" in desk.shown
+    assert "Service apps/cart" in desk.shown
     assert "apps/db" not in desk.shown
     assert desk.shown.count("Reason") == desk.shown.count('"merged"') == 1
     assert "Pending, 0 of 1 approval" in desk.shown

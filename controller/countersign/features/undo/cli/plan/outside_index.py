@@ -7,6 +7,7 @@ search the whole history for the cluster-scoped objects that belong to its appli
 from collections import defaultdict
 from collections.abc import Iterable, Mapping, Sequence
 from functools import cached_property
+from itertools import batched
 from typing import Final
 
 from countersign.features.undo.cli.plan.belonging import list_links, map_deletions_by_people
@@ -20,9 +21,9 @@ from countersign.features.undo.history.entry import HistoryEntry, ObjectLocation
 _BATCH_SIZE: Final = 200
 
 
-def _split_into_batches(entries: Sequence[HistoryEntry]) -> list[Sequence[HistoryEntry]]:
+def _split_into_batches(entries: Sequence[HistoryEntry]) -> Iterable[Sequence[HistoryEntry]]:
     """Returns batches, so that one request reads many bodies, but few are unpacked at a time."""
-    return [entries[start : start + _BATCH_SIZE] for start in range(0, len(entries), _BATCH_SIZE)]
+    return batched(entries, _BATCH_SIZE, strict=False)
 
 
 class OutsideIndex:
