@@ -78,7 +78,7 @@ staticManifest:
 
 # For how long reviewers can approve a change request.
 requestTTL: 24h
-# For how long after a rejection the same change cannot be requested again.
+# For how long a rejected change, or a deletion that includes it, cannot be requested again.
 coolOff: 1h
 # For how long ended ChangeRequests and their Approvals are retained.
 keepEnded: 7d

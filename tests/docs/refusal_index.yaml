@@ -2,6 +2,8 @@
 # `…` stands for any text. `make generate` writes each message's first sentence into the page, in the order of these excerpts.
 Waiting for approval:
 - "WAITING FOR HUMAN SIGNATURES: …"
+Blocked by another request:
+- "BLOCKED BY ANOTHER REQUEST: …"
 Waiting for your confirmation:
 - "WAITING FOR A PERSON'S TOUCH: …"
 Rejected by a reviewer:

@@ -13,6 +13,8 @@ from pathlib import Path
 import yaml
 
 from countersign.agent_rules.deletion_triggers import list_rules
+from countersign.api.helm import Uninstallation
+from countersign.api.outcomes import ReviewerVerdict
 from countersign.api.types import BreakGlass, Change, Meta, Suspension, Target
 from countersign.decision import denial
 from countersign.decision.advice import DenialAdvice
@@ -22,6 +24,7 @@ from countersign.decision.emergency import validate_break_glass
 from countersign.decision.identify import Agent, Human, Machine
 from countersign.decision.limits import ReachedLimit
 from countersign.decision.quorum import evaluate_change_request
+from countersign.decision.rejections import Rejection
 from countersign.features.authorizer.rule import _format_denial_message, _resolve_denied_namespaces
 from countersign.features.undo.history import copy_rule
 from countersign.kube.decoder import Oddity
@@ -37,6 +40,7 @@ from tests.support.objects import (
     HOUR,
     KIRO,
     NOW,
+    build_approval,
     build_change_request,
     build_environment,
     build_identity,
@@ -58,6 +62,7 @@ SECRET = Target("", "v1", "secrets", "db-key", "payments")
 POD_SECURITY = Target("", "v1", "namespaces/relabel", "payments", "payments")
 WRITE_ACCESS = replace(POD_SECURITY, resource="namespaces/write")
 LEDGER = Target("apps", "v1", "statefulsets", "ledger", "payments")
+OF_RELEASE = replace(REQUEST, target=LEDGER, uninstallation=Uninstallation("payments/shop", "1"))
 BY_PERSON = replace(CASE, who=Human("dave", ""))
 BY_MACHINE = replace(CASE, who=Machine("ci", builtin=False))
 REVIEWER = Target("kube-countersign.dev", "v1alpha1", "reviewers", "raj", "")
@@ -142,8 +147,18 @@ ANSWERS = {
             replace(CASE, operation="UPDATE", target=SECRET),
             Block(REQUEST, "payments", is_stop=True),
         ),
+        denial.deny_while_stopped(
+            replace(CASE, operation="UPDATE", target=SECRET),
+            Block(OF_RELEASE, "payments", is_stop=True),
+        ),
     ),
     denial.deny_uninstallation: (UNINSTALLATION,),
+    denial.deny_rejected_uninstallation: (
+        denial.deny_rejected_uninstallation(
+            Rejection(REQUEST, build_approval(REQUEST, "bob", verdict=ReviewerVerdict.REJECT), NOW),
+            NOW,
+        ),
+    ),
     denial.deny_uninstallation_without_permission: (
         denial.deny_uninstallation_without_permission("delete", SECRET),
     ),

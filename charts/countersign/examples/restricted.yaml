@@ -5,8 +5,7 @@
 history:
   # Copies no Secrets. In exchange, undo cannot restore them, and agents need approval to delete or empty Secrets that they did not create.
   secrets: false
-  # Other objects are still recorded. `enabled: false` records nothing, but then undo restores only volumes and their PVCs, and
-  # a denied agent is no longer stopped from deleting the unprotected objects around its target.
+  # Other objects are still recorded. `enabled: false` records nothing, but then undo restores only volumes and their PVCs.
   enabled: true
 
 # Deletes ended ChangeRequests and their Approvals after one day instead of seven. The decision log still has them, so ship it.
