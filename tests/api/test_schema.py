@@ -1,5 +1,5 @@
 import json
-from dataclasses import FrozenInstanceError
+from dataclasses import FrozenInstanceError, replace
 from datetime import UTC, datetime, timedelta
 
 import pytest
@@ -218,9 +218,10 @@ def test_parser_rejects_a_missing_or_malformed_spec(kind, spec):
 @pytest.mark.parametrize("kind", PARSERS)
 def test_parser_ignores_the_status(kind):
     obj = build_resource(kind, SPECS[kind])
-    assert PARSERS[kind]({**obj, "status": {"outcome": "Approved", "conditions": 7}}) == PARSERS[
-        kind
-    ](obj)
+    parsed = PARSERS[kind]({**obj, "status": {"outcome": "Approved", "conditions": 7}})
+    if kind == "ChangeRequest":  # It only notes the outcome, to name the request's end later.
+        parsed = replace(parsed, approved=False)
+    assert parsed == PARSERS[kind](obj)
 
 
 @pytest.mark.parametrize("kind", PARSERS)

@@ -37,7 +37,9 @@ def look(api, world):
     return ApiLiveReader(api, world.snapshot)
 
 
-ASKED = LiveReadQuery(("delete-namespace-payments-00000000",), "payments", (SPACE,))
+ASKED = LiveReadQuery(
+    ("delete-namespace-payments-00000000",), namespace="payments", losses=(SPACE,)
+)
 
 
 async def test_live_read_uses_consistent_reads_and_metadata_only_lists(look, server):

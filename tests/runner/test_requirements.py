@@ -146,7 +146,8 @@ def test_interrupted_installation_of_packages_starts_again(checkout):
     install(checkout, "venv")
     (checkout / ".venv/.installed").unlink()
     (checkout / ".venv/bin/uv").unlink()
-    write_program(checkout / ".venv/bin/uv", "touch .venv/half-a-package; kill -INT $PPID")
+    # Not SIGINT, which a run in the background ignores.
+    write_program(checkout / ".venv/bin/uv", "touch .venv/half-a-package; kill -TERM $PPID")
     assert run_make(checkout, "Linux", "venv").returncode != 0
     assert (checkout / ".venv/half-a-package").exists()
     install(checkout, "venv")

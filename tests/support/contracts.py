@@ -277,7 +277,7 @@ class AdapterContractTests:
         await site.create_object("namespaces", space, labels={"team": "a"})
         missing = build_unique_name("delete-namespace-none")
         look = await site.live.read_live(
-            LiveReadQuery((request.meta.name, missing), space), timeout=5
+            LiveReadQuery((request.meta.name, missing), namespace=space), timeout=5
         )
         assert is_same_request(look.snapshot.requests[request.meta.name], request)
         assert missing not in look.snapshot.requests

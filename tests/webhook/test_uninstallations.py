@@ -95,7 +95,7 @@ class Release:
         return self
 
     def build_record(self, status, revision=1):
-        manifest = yaml.safe_dump_all(self.manifest)
+        manifest = yaml.dump_all(self.manifest, Dumper=yaml.CSafeDumper)
         hooks = [
             {
                 "name": name,
