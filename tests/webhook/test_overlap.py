@@ -218,3 +218,12 @@ def test_replica_whose_cache_lacks_the_request_sees_no_own_work_either(story):
     story.world.delete("services", "hers", namespace="payments")
     story.main = lagging
     assert request_deletion(story, "deployments", "own").reason is Reason.PENDING
+
+
+def test_status_that_says_approved_allows_nothing(story):
+    name = ask(story, "service")
+    story.world.update(
+        "changerequests", name, lambda each: each.update(status={"outcome": "Approved"})
+    )
+    assert story.world.list_change_requests()[0].approved
+    assert not ATTEMPTS["service"](story).allowed
