@@ -7,7 +7,12 @@ from tests.operator._rounds import reconcile_requests
 from tests.support.objects import KIRO, MINUTE
 from tests.support.operator import OperatorHarness
 from tests.support.replicas import get_change_request_name
-from tests.webhook._workloads import build_scale_request, create_object, request_deletion
+from tests.webhook._workloads import (
+    build_scale_request,
+    create_dependent,
+    create_object,
+    request_deletion,
+)
 
 ALICE = "alice@example.com"
 POD = {"metadata": {"name": "web", "uid": "1"}}
@@ -106,6 +111,21 @@ def test_stopped_agent_can_ask_for_approvals_but_not_delete_its_own_work(harness
     create_object(harness.story, "deployments", "own")
     assert request_deletion(harness.story, "deployments", "own").allowed
     assert not harness.delete("own", "deployments")["allowed"]
+
+
+@pytest.mark.parametrize("plural", ["persistentvolumeclaims", "deployments"])
+def test_stop_leaves_it_to_the_decision_if_only_the_cache_takes_it_for_own_work(harness, plural):
+    """Otherwise the denial could name the stop's request instead of the one that it has opened."""
+    story = harness.story
+    story.update_spec("protectedenvironments", "default", ownWork="24h")
+    if plural == "deployments":  # The agent has created it, but not the Service that it owns.
+        create_object(story, plural, "data")
+        create_dependent(story, "services", "front", plural, "data", by=None)
+    else:
+        create_object(story, plural, "data", by=None)
+    stop(harness)
+    assert not request_deletion(story, plural, "data").allowed
+    assert harness.delete("data", plural, stored=False)["allowed"], "left to /validate"
 
 
 @pytest.mark.parametrize("is_own", [True, False])

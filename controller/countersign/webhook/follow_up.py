@@ -40,7 +40,6 @@ from countersign.kube.document import get_list, get_namespace, get_string, is_me
 from countersign.kube.errors import CountersignError
 from countersign.webhook.admission import Admission
 from countersign.webhook.annotations import annotate_answer
-from countersign.webhook.decider import Preview
 from countersign.webhook.dependencies import WriteHistory
 from countersign.webhook.extension import WebhookContext
 
@@ -96,13 +95,20 @@ class FollowUpDenier:
         A stopped agent may still ask for approvals. If that cannot be found out, the stop applies.
         """
         with suppress(CountersignError):
-            preview = await self._preview(request)
-            return preview is not None and not preview.evaluation.is_allowed
+            admission = self._begin_admission(request)
+            preview = await self._decider.preview(admission)
+            if preview is None:
+                return False
+            evaluation = preview.evaluation
+            if evaluation.is_allowed:  # Only a live read shows what is really own work.
+                admission = replace(admission, request=preview.protected.request)
+                evaluation = await self._decider.decide_again(admission, evaluation)
+            return not evaluation.is_allowed
         return False
 
-    async def _preview(self, request: Request) -> Preview | None:
+    def _begin_admission(self, request: Request) -> Admission:
         deadline = self._dependencies.clock.monotonic() + _READ_TIMEOUT
-        return await self._decider.preview(Admission(request, deadline, self._dependencies))
+        return Admission(request, deadline, self._dependencies)
 
     async def _find_narrow_block(
         self, request: Request, verb: str, agent: Agent, begun_release: str
@@ -174,8 +180,8 @@ class FollowUpDenier:
             block = next(iter(blocks_by_namespace.values()), None)
         if block is None and (node := get_string(request.old_object, "spec", "nodeName")):
             block = await self._find_block_on_node_cordon(node, blocks_by_namespace)
-        if block is None or await self._preview(request):  # Reviewers can approve the request.
-            return None
+        if block is None or await self._decider.preview(self._begin_admission(request)):
+            return None  # Reviewers can approve the request.
         return None if await self._was_created_by_requester(request) else block
 
     async def is_requester_creator(self, request: Request) -> bool:
