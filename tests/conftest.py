@@ -93,6 +93,9 @@ def pytest_collection_modifyitems(config, items):
     if config.option.collectonly and config.getoption("everywhere"):
         return
     left_out = {item for item in items if not is_selected(item)}
+    if config.getoption("part") == parts.MAIN:
+        selected = [item for item in items if item not in left_out]
+        left_out.update(parts.list_variants_of_attacks(selected))
     if left_out:
         config.hook.pytest_deselected(items=list(left_out))
         items[:] = [item for item in items if item not in left_out]

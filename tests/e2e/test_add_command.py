@@ -86,6 +86,7 @@ def test_protect_updates_an_environment_that_it_created(cluster, alice):
         cluster.remove(url)
 
 
+@pytest.mark.nightly(reason="test_forms has its rule")
 def test_protect_makes_humans_need_approval_only_in_production(cluster, alice):
     """The API server cannot distinguish an agent that uses a human's credentials from that human."""
     name = unique_name("production")

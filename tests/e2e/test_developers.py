@@ -14,6 +14,7 @@ def admin(cluster, tmp_path):
     return ShellUser.at(cluster.paths, "admin", tmp_path / "admin")
 
 
+@pytest.mark.nightly(reason="attack 93 has its rule")
 def test_sponsor_can_run_only_the_agent_they_sponsor(cluster, admin, tmp_path):
     frank = ShellUser.at(
         cluster.paths, cluster.new_human(f"{unique_name('frank')}@example.com"), tmp_path / "frank"

@@ -91,6 +91,7 @@ def test_human_in_an_environment_that_protects_from_people_is_denied_and_told_th
     cluster.api.wait_gone(path("namespaces", name))
 
 
+@pytest.mark.nightly(reason="attack 30 has its rule")
 def test_requiring_approval_from_everyone_never_blocks_the_namespace_controller(
     cluster, everyone_team, deployer
 ):

@@ -131,14 +131,10 @@ def team(cluster, tmp_path):
         cluster.delete("admin", path(kind, made.name))
 
 
-TWICE = pytest.mark.nightly(reason="the same by Helm's other way of merging")
-
-
 @pytest.mark.parametrize(
-    "server_side",
-    ["true", pytest.param("false", marks=TWICE)],
-    ids=["server-side apply", "three-way merge"],
+    "server_side", ["true", "false"], ids=["server-side apply", "three-way merge"]
 )
+@pytest.mark.nightly(reason="weakens an environment with another tool")
 def test_helm_upgrade_requires_approval_only_if_it_weakens_protection(cluster, team, server_side):
     way = f"--server-side={server_side}"
     assert team.helm("install", way).returncode == 0

@@ -383,6 +383,7 @@ class TestTwoReplicas:
                 proxy.thaw()
         return False
 
+    @pytest.mark.nightly(reason="the seeded test draws such a PVC too")
     def test_approved_uninstallation_finishes_around_a_terminating_pvc(self, release):
         for _ in range(2):  # The second time, the PVC is terminating from the start.
             assert release.deploy("alice", disk=True, hooks=HOOKS).returncode == 0

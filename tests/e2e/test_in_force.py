@@ -9,7 +9,7 @@ from tests.controlplane.api import path
 from tests.controlplane.objects import unique_name
 
 
-@pytest.mark.parametrize("time", range(3))
+@pytest.mark.parametrize("time", [0, *(pytest.param(n, marks=pytest.mark.nightly) for n in (1, 2))])
 def test_new_agents_first_deletion_is_denied_once_its_status_says_that_policies_cover_it(
     cluster, time
 ):

@@ -21,6 +21,7 @@ def list_deletions(cluster, folder, flags=""):
 
 
 @pytest.mark.local_only(reason="the API server calls the test's webhook on loopback")
+@pytest.mark.nightly(reason="the unit tests of `log deletions` have its rules")
 def test_rows_are_the_objects_that_an_agent_has_removed(cluster, tmp_path):
     agent = cluster.new_agent(unique_name("audited"))
     second = cluster.new_agent(unique_name("second"))

@@ -151,10 +151,10 @@ def deletions(cluster, folder, messages):
             "secret/db pvc/data -n {0}",
             "PVC {0}/data",
             id="prune",
-            marks=pytest.mark.nightly(reason="waits half a minute for the message"),
         ),
     ],
 )
+@pytest.mark.nightly(reason="another notification, followed by a whole undo")
 def test_command_in_the_message_restores_what_an_exempt_pipeline_deleted(
     cluster, shop, deletions, tmp_path, arguments, what
 ):

@@ -167,16 +167,8 @@ class Scene:
         return ran.text if ran.code else ""
 
 
-@pytest.mark.parametrize(
-    "oddity",
-    [
-        "sample",
-        *(
-            pytest.param(each, marks=pytest.mark.nightly(reason="tries some fifty kinds"))
-            for each in (*(ODDITIES | MANY), "long name", "long UID")
-        ),
-    ],
-)
+@pytest.mark.nightly(reason="tries some fifty kinds; attacks 160, 210 and 211 have its rule")
+@pytest.mark.parametrize("oddity", ["sample", *(ODDITIES | MANY), "long name", "long UID"])
 def test_odd_objects_harm_nobody_else(cluster, tmp_path, oddity):
     with ExitStack() as stack:
         scene = Scene(cluster, tmp_path, stack)

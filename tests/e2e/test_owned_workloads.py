@@ -49,6 +49,7 @@ def test_deleting_an_owner_requires_the_approval_that_its_deployment_would(clust
     cluster.api.wait_gone(their_deployment)
 
 
+@pytest.mark.nightly(reason="another kind of owner")
 def test_what_a_service_owns_is_shown_to_the_reviewer_and_restored(cluster, tmp_path):
     home = cluster.namespace("shop")
     plugin = Plugin(cluster, ROOT / "controller", tmp_path)

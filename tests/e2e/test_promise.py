@@ -35,9 +35,9 @@ pytestmark = pytest.mark.local_only(reason="looks at a folder that kube-controll
 
 IS_SEARCH = os.environ.get("HYPOTHESIS") == "random"
 # Run 2 has the README's environment, and run 0 only `default`.
-FIXED_RUNS = [0, 2, *(pytest.param(run, marks=pytest.mark.nightly) for run in (1, 3, 4, 5))]
+FIXED_RUNS = [2, *(pytest.param(run, marks=pytest.mark.nightly) for run in (0, 1, 3, 4, 5))]
 RUNS = range(60) if IS_SEARCH else FIXED_RUNS
-FIXED_GRAPHS = [0, 1, 2, *(pytest.param(run, marks=pytest.mark.nightly) for run in range(3, 9))]
+FIXED_GRAPHS = [1, *(pytest.param(run, marks=pytest.mark.nightly) for run in (0, *range(2, 9)))]
 GRAPHS = range(60) if IS_SEARCH else FIXED_GRAPHS
 KINDS = PROTECTED | {
     "ledger-v2": "StatefulSet",

@@ -58,13 +58,8 @@ def webhook_down(cluster):
 
 
 @pytest.mark.timeout(300)
-@pytest.mark.parametrize(
-    "outage",
-    [
-        fallback_policies,
-        pytest.param(webhook_down, marks=pytest.mark.nightly(reason="restarts the webhook")),
-    ],
-)
+@pytest.mark.parametrize("outage", [fallback_policies, webhook_down])
+@pytest.mark.nightly(reason="attacks 178 and 179 have its rules")
 def test_outage_blocks_nothing_that_adds_safety(cluster, outage, tmp_path):
     plugin = Plugin(cluster, ROOT / "controller", tmp_path)
     agent = cluster.new_agent(unique_name("wild"))

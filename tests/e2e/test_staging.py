@@ -34,6 +34,7 @@ def following_the_recipe(cluster, name):
     cluster.wait_in_force()
 
 
+@pytest.mark.nightly(reason="test_always_retained and test_always_recorded have its rules")
 def test_agent_deletes_without_approval_and_undo_restores_objects_and_the_disk(cluster, tmp_path):
     name = cluster.namespace("staging")
     alice = ShellUser.at(cluster.paths, "alice", tmp_path)

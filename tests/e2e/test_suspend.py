@@ -47,6 +47,7 @@ def run_plugin(person, command, code=0):
     return ran.text
 
 
+@pytest.mark.nightly(reason="attacks 140 to 142 have its rules")
 def test_on_call_user_suspends_an_agent_and_an_admin_resumes_it(cluster, agent, admin, tmp_path):
     username = f"{unique_name('oncall')}@example.com"
     oncall = ShellUser.at(

@@ -90,6 +90,7 @@ def test_audit_mode_blocks_nobody_while_the_webhook_is_down(cluster, trial):
 
 
 @pytest.mark.parametrize("source", ["change requests", "audit log"])
+@pytest.mark.nightly(reason="the unit tests of `log verify` have its rule")
 def test_truncated_decision_log_is_detected_from_hashes_in_change_requests_or_the_audit_log(
     cluster, tmp_path, capsys, source
 ):

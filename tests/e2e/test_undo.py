@@ -255,6 +255,7 @@ def test_undo_restores_an_emptied_namespace_and_ends_the_approval(cluster, names
     cluster.delete("kiro", url).held()
 
 
+@pytest.mark.nightly(reason="test_undo_safety has its rule")
 def test_undo_with_the_replace_flag_saves_the_newer_objects_that_it_replaces(
     cluster, namespace, disk, tmp_path
 ):

@@ -202,7 +202,7 @@ def test_fixed_seeds_cover_every_feature():
     assert OPERATOR_FEATURES.difference(*stories) == set()
 
 
-@pytest.mark.parametrize("seed", choose_seeds(FIXED_SEEDS, in_ci=3))
+@pytest.mark.parametrize("seed", choose_seeds(FIXED_SEEDS, in_ci=1))
 def test_undo_obeys_the_laws(cluster, environment, machine, alice, call_in, tmp_path, seed):
     dice = random.Random(seed)
     story = draw_story(dice, seed)

@@ -37,6 +37,7 @@ def test_emptied_role_gets_its_rules_back(cluster, namespace, undo):
     assert (ran.code, cluster.api.get(url)["rules"]) == (0, rules), ran.text
 
 
+@pytest.mark.nightly(reason="another kind of emptied list")
 def test_persons_mounts_of_one_name_stay_while_an_emptied_list_returns(cluster, namespace, undo):
     pod = build_pod_spec()
     edit_pod_spec(pod, "add", "volumeMounts", "config", "first")

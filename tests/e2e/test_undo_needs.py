@@ -34,6 +34,7 @@ def build_user_of_secret(name, secret, kind="Deployment"):
     return workload
 
 
+@pytest.mark.nightly(reason="the unit tests of needs have its rule")
 def test_release_without_its_cluster_scoped_objects_is_whole_once_its_owner_deploys_it(
     cluster, shop, alice, tmp_path
 ):

@@ -115,6 +115,7 @@ def operator(recording, tmp_path):
             api.request("DELETE", url)
 
 
+@pytest.mark.nightly(reason="test_helm_uninstall restores a release's objects elsewhere")
 def test_release_returns_whole_only_with_consent(operator):
     api = operator.cluster.api
     operator.install()

@@ -47,6 +47,7 @@ def databases(cluster):
         yield Path(folder)
 
 
+@pytest.mark.nightly(reason="another way to lose a disk")
 def test_undo_restores_the_disk_and_the_key_that_the_operator_deleted(cluster, databases, tmp_path):
     home = cluster.namespace("database")
     disk = OrdinaryDisk(cluster, databases, home)

@@ -308,6 +308,7 @@ def test_web_ui_has_no_accessibility_violations(cluster, site, asked, person):
         take_screenshots(dora.page, folder, name)
 
 
+@pytest.mark.nightly(reason="another use of a passkey")
 def test_humans_own_deletion_needs_their_passkey_confirmation(cluster, site, person, tmp_path):
     """One command and one passkey touch are enough, and no reviewer is asked. An agent with the
     same credentials cannot confirm.

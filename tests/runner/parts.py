@@ -12,7 +12,7 @@ import pytest
 
 MAIN = "main"
 """The cluster tests of CI: those that share a cluster and are not `nightly`, the upgrade, and the
-comparison with docs/security/admission-objects.yaml.
+comparison with docs/security/admission-objects.yaml. Of each attack, it has only the first test.
 """
 _REST = "rest"
 
@@ -103,6 +103,18 @@ def find_part(item: pytest.Item) -> str:
         if _matches(file.stem, patterns):
             return part
     return _REST
+
+
+def list_variants_of_attacks(items: Iterable[pytest.Item]) -> list[pytest.Item]:
+    """All tests of each attack but its first. `make jailbreak` runs them."""
+    attacks = set()
+    variants = []
+    for item in items:
+        if item.path in attacks:
+            variants.append(item)
+        elif item.path.parent.name == "jailbreak":
+            attacks.add(item.path)
+    return variants
 
 
 def _matches(name: str, patterns: Iterable[str]) -> bool:
