@@ -197,7 +197,7 @@ def _build_row(
         subject=subject,
         other_objects=len({entry.place.key for entry in deletions}) - 1,
         volumes=list(volumes.values()),
-        until=min(each.until for each in (*parts, *deletions)),
+        until=min([*(part.until for part in parts), *(entry.until for entry in deletions)]),
         arguments=_format_arguments(history, namespace, named),
         deletions=deletions,
         place=main,

@@ -40,7 +40,7 @@ def find_uninstallations(
     """
     kinds = RecordedKinds(reader, history)
     manifests: dict[HistoryEntry, list[ObjectLocation]] = {}
-    namespaces = set()
+    namespaces: set[str] = set()
     for last_write, revision in _read_revisions(reader, history, entries).items():
         if is_uninstalled(revision):
             places = manifests[last_write] = []

@@ -70,12 +70,12 @@ def list_namespaces_of_requests(cluster: KubectlClient) -> set[str]:
 
 def list_executed_requests(cluster: KubectlClient) -> list[RequestView]:
     """Returns the requests whose outcome is Executed. Raises KubectlError."""
-    return _list_requests(cluster, fieldSelector="status.outcome=Executed")
+    return _list_requests(cluster, "status.outcome=Executed")
 
 
-def _list_requests(cluster: KubectlClient, **parameters: str) -> list[RequestView]:
+def _list_requests(cluster: KubectlClient, field_selector: str = "") -> list[RequestView]:
     try:
-        documents = list(list_all_pages(cluster, _PATH, **parameters))
+        documents = list(list_all_pages(cluster, _PATH, fieldSelector=field_selector))
     except KubectlError as error:
         if not error.is_forbidden:
             raise
