@@ -145,7 +145,15 @@ class Cluster(RunningCluster):
         if answer.outcome != "Pending":
             return answer
         self.approve(answer.request, *("bob", "carol")[: self.request(answer.request)["required"]])
-        return ask()
+
+        def is_decided() -> bool:
+            """The denial asks for a retry while the operator is still retaining the data."""
+            nonlocal answer
+            answer = ask()
+            return answer.outcome != "NotKept"
+
+        waiting.until(is_decided, "the data was to be retained", explain=lambda: str(answer))
+        return answer
 
     def register(self, reviewer: Json) -> None:
         """Registers a reviewer. Once registration is closed, this also gets the required approvals."""
