@@ -260,12 +260,13 @@ class ApiLiveReader(ApiTargetReader):
         for meta in map(wire.parse_meta, parse_complete_list(page)):
             if meta.uid in known:
                 continue
-            rejection = await self._get_or_none(f"{path}/{meta.name}", _parse_approval, timeout)
-            request = rejection and await self._get_change_request(
-                rejection.change_request, timeout
-            )
-            if request:
-                rejected.append((request, await self._list_approvals(request.meta.name, timeout)))
+            # The webhook may list Approvals, but not get one.
+            query = {"fieldSelector": f"metadata.name={meta.name}"}
+            named = await self._api.get(path, query=query, timeout=timeout)
+            for rejection in map(_parse_approval, parse_complete_list(named)):
+                if request := await self._get_change_request(rejection.change_request, timeout):
+                    approvals = await self._list_approvals(request.meta.name, timeout)
+                    rejected.append((request, approvals))
         return rejected
 
     async def _list_approvals(self, request_name: str, timeout: float) -> tuple[Approval, ...]:
