@@ -15,8 +15,8 @@ import time
 from collections.abc import Callable, Sequence
 from contextlib import suppress
 
-from tests.chaos import copies, report
-from tests.chaos.deletions import SecretDeleter
+from tests.chaos import report
+from tests.chaos.deletions import Deletions
 from tests.chaos.faults import FAULTS, ChaosCluster, Fault
 from tests.chaos.ledger import Ledger, ResponseVerdict
 from tests.chaos.load import PRECIOUS, WORKPLACE, LoadClient, LoadGenerator
@@ -134,11 +134,13 @@ def _is_namespace_intact(cluster: Cluster, name: str, uid: str) -> bool:
 
 
 def run_fault_and_undo(fault: Fault, stage: ChaosCluster, progress: Progress) -> FaultResult:
-    """Adds deletions of recorded Secrets to the load, and restores them after the fault."""
-    deleter = SecretDeleter(stage.cluster)
-    row = run_fault_under_load(fault, stage, progress, deleter.create_and_delete)
-    result = deleter.undo()
-    row.cells[copies.HEADING] = result.summarize()
+    """Adds deletions that need no approval to the load, and undoes them after the fault."""
+    deletions = Deletions(stage.cluster)
+    row = run_fault_under_load(
+        fault, stage, progress, deletions.delete_as_person, deletions.delete_as_agent
+    )
+    result = deletions.undo()
+    row.cells.update(result.summarize())
     row.complaints.extend(result.list_violations(gentle=fault.gentle))
     _save_log(f"{fault.name} undo", result.output)
     return row

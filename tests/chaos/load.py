@@ -1,6 +1,6 @@
 """Generates concurrent load from agents and humans while a fault is injected.
 
-The load is bounded: at most nine threads, each pausing between its requests.
+The load is bounded: at most ten threads, each pausing between its requests.
 """
 
 import secrets
