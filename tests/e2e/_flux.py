@@ -18,6 +18,7 @@ import yaml
 from tests.controlplane import binaries, kubeconfig, waiting
 from tests.controlplane.api import Credentials, path
 from tests.controlplane.objects import MERGE, build_crd, manifest, unique_name
+from tests.e2e._recording import wait_until_group_is_recorded
 
 PROGRAM, DEFINITION = binaries.get_flux_files()
 SOURCES, APPLIERS = "source.toolkit.fluxcd.io", "kustomize.toolkit.fluxcd.io"
@@ -67,6 +68,7 @@ def run_kustomize_controller(cluster, folder):
                 lambda url=url: "Established" in str(cluster.api.get(url)["status"]),
                 f"{url} was to be served",
             )
+        wait_until_group_is_recorded(cluster, APPLIERS)
         (folder / "artifacts").mkdir()
         handler = partial(SimpleHTTPRequestHandler, directory=folder / "artifacts")
         server = stack.enter_context(ThreadingHTTPServer(("127.0.0.1", 0), handler))

@@ -1,4 +1,4 @@
-"""Helpers for environments with `recordDeletions: Always`."""
+"""Helpers that wait until the history records, mostly for `recordDeletions: Always`."""
 
 from contextlib import contextmanager
 from datetime import UTC, datetime
@@ -17,10 +17,23 @@ from tests.controlplane.objects import DEFAULT
 from tests.controlplane.sentinel import wait_for_admission_reload
 
 EVIDENCE = path("configmaps", "coverage", namespace="countersign-history")
+_CONFIGURATION = path("validatingwebhookconfigurations", "countersign-history")
+
+
+def wait_until_group_is_recorded(cluster, group):
+    """The history learns of a new API group within seconds, and misses its writes until then."""
+
+    def is_selected():
+        entries = cluster.api.get(_CONFIGURATION)["webhooks"]
+        writes = next(each for each in entries if each["name"].startswith("writes-"))
+        return any(group in rule["apiGroups"] for rule in writes["rules"])
+
+    waiting.until(is_selected, f"the history was to know the API group {group}")
+    wait_for_admission_reload(cluster.api)
 
 
 def find_webhook_entry(cluster):
-    configuration = cluster.api.get(path("validatingwebhookconfigurations", "countersign-history"))
+    configuration = cluster.api.get(_CONFIGURATION)
     entries = (each for each in configuration["webhooks"] if each["name"].startswith("always."))
     return next(entries, None)
 
