@@ -14,6 +14,7 @@ from tests.controlplane.api import path
 from tests.controlplane.objects import DEFAULT, deployment, manifest
 from tests.controlplane.paths import ROOT
 from tests.e2e._disks import Disk
+from tests.e2e._recording import wait_for_evidence
 from tests.support.person import ShellUser
 
 pytestmark = pytest.mark.local_only(reason="looks at a volume's folder, and changes `default`")
@@ -54,10 +55,11 @@ def test_agent_deletes_without_approval_and_undo_restores_objects_and_the_disk(c
         about = re.compile(rf"environment [^:]*{name}")
         assert {each["state"] for each in findings if about.match(each["message"])} == {"ok"}
 
+        since = wait_for_evidence(cluster)  # The webhook may still report an earlier test's gap.
         for url in (web, secret, disk.claim):
             cluster.delete("kiro", url).passed()
         disk.wait_for_record("released")
-        ran = alice.run(f"kubectl countersign undo --by kiro -n {name} --yes")
+        ran = alice.run(f"kubectl countersign undo --by kiro -n {name} --since {since} --yes")
         assert ran.code == 0, ran.text
         assert cluster.api.exists(web)
         assert cluster.api.get(secret)["data"] == {"a": "Yg=="}
