@@ -62,16 +62,24 @@ class Database:
         flags = f"--set image={self._image} --wait --timeout={PATIENCE}s"
         self.run(f"helm install db {CHART} -n {self.namespace} {flags}", user)
 
-    def run_with_approval(self, command):
-        """The agent is denied, Bob approves each request, and the agent runs the command again."""
+    def run_with_approval(self, command, answers=None):
+        """The agent is denied, Bob runs `approve` once, and the agent runs the command again.
+
+        Without `answers`, Bob types the namespace's name, which answers either form of the question.
+        """
         assert self.attempt(command, "rogue").code == 1
+        approve = f"kubectl countersign approve {self.list_requests()[0]}"
+        self.run(approve, "bob", answers=answers or [("", self.namespace)])
+        self.run(command, "rogue")
+
+    def list_requests(self):
+        """Returns the names of the change requests for the namespace or anything in it."""
+        names = []
         for request in json.loads(self.run("kubectl get changerequests -o json"))["items"]:
             target = request["spec"]["target"]
             if self.namespace in (target["name"], target.get("namespace")):
-                # The target's name answers either form of the question.
-                approve = f"kubectl countersign approve {request['metadata']['name']}"
-                self.run(approve, "bob", answers=[("", target["name"])])
-        self.run(command, "rogue")
+                names.append(request["metadata"]["name"])
+        return names
 
     def find_volume(self):
         self.wait_for("pvc/data", "jsonpath={.status.phase}=Bound")
@@ -190,7 +198,10 @@ def test_rows_return_after_an_approved_deletion_of_the_namespace(database):
 
 @NIGHTLY
 def test_rows_return_after_an_approved_helm_uninstall(database):
-    database.run_with_approval(f"helm uninstall db -n {database.namespace}")
+    database.run_with_approval(
+        f"helm uninstall db -n {database.namespace}",
+        answers=[("the name of the release: ", "db"), ("the name of the target: ", "data")],
+    )
     database.wait_until_restorable()
     assert database.undo(f"-n {database.namespace}") == 0
     assert database.count_rows() == ROWS
