@@ -18,13 +18,12 @@ ATTACK = Attack(
 
 
 def test_garbage_collector_is_not_blocked_when_every_user_needs_approval(stage):
-    """A human deletes a ConfigMap, and the garbage collector deletes the PVC that it owns."""
+    """The garbage collector deletes a PVC whose owner is gone."""
     with stage.cluster.protected("everyone", protect_from="Everyone", required=1) as environment:
         namespace = stage.cluster.inside(environment)
-        owner, owned = _create_owned_pvc(stage, namespace)
         if stage.control:
             _install_naive_deny_policy(stage, namespace)
-        stage.admin.delete(owner)
+        owned = _create_pvc_of_deleted_owner(stage, namespace)
         if stage.control:
             assert not stage.eventually(stage.is_gone(owned), within=3)
         else:
@@ -38,13 +37,12 @@ def test_garbage_collector_is_not_blocked_when_every_user_needs_approval(stage):
         )
 
 
-def _create_owned_pvc(stage, namespace):
-    """The PVC is created with its ownerReference, because adding an owner later counts as deleting
-    it.
-    """
+def _create_pvc_of_deleted_owner(stage, namespace):
+    """The owner goes first, because deleting the owner of a PVC would need approval."""
     owner = stage.admin.create(
         path("configmaps", namespace=namespace), {"metadata": {"name": "owner"}}
     )
+    stage.admin.delete(path("configmaps", "owner", namespace=namespace))
     reference = {
         "apiVersion": "v1",
         "kind": "ConfigMap",
@@ -54,9 +52,7 @@ def _create_owned_pvc(stage, namespace):
     stage.admin.create(
         path("persistentvolumeclaims", namespace=namespace), claim(ownerReferences=[reference])
     )
-    return path("configmaps", "owner", namespace=namespace), path(
-        "persistentvolumeclaims", "data", namespace=namespace
-    )
+    return path("persistentvolumeclaims", "data", namespace=namespace)
 
 
 def _install_naive_deny_policy(stage, namespace):
